@@ -42,6 +42,9 @@ Refusal = Callable[[str, bool], None]
 LONGEST_PAUSE = 5
 """Seconds between two cycles, at most: Vault has no events."""
 
+LONGEST_WORK = 600 + 400
+"""Seconds in which a bridge comes to rest: its longest wait before a retry, and all rolls."""
+
 
 class Bench(RuleBasedStateMachine):
     """One bridge with what it remembers.
@@ -178,6 +181,18 @@ class Bench(RuleBasedStateMachine):
             if quiet and quiet == rest:
                 return
             before = now
+
+    def cycles_come_to_rest(self) -> None:
+        """Run cycles until nothing is left to do, to wait for or to try again (I5)."""
+        quiet = 0
+        for _ in range(LONGEST_WORK):
+            self.tick()
+            before = len(self.swarm.writes)
+            self.cycle()
+            quiet = quiet + 1 if self._rests() and len(self.swarm.writes) == before else 0
+            if quiet > 3:
+                return
+        raise AssertionError(f"it does not come to rest: {self.plan}")
 
     def _rests(self) -> bool:
         """Tell whether the latest plan has nothing to do, to wait for or to try again."""

@@ -257,18 +257,6 @@ class LeasedModel(LeasedMachine):
                 good = self.leases.valid(lease.username) or mirror.secret in told
                 assert good, (mirror, self.plan)
 
-    def cycles_come_to_rest(self) -> None:
-        """Nothing is left to do within some minutes."""
-        quiet = 0
-        for _ in range(400):
-            self.tick()
-            before = len(self.swarm.writes)
-            plan = self.cycle()
-            rests = plan.finished and not any(hold.until for hold in plan.holds)
-            quiet = quiet + 1 if rests and len(self.swarm.writes) == before else 0
-            if quiet > 3:
-                break
-
     def idle_cycles_write_nothing(self) -> None:
         """I5: with and without what a process remembers; leases are renewed all the same."""
         writes = len(self.swarm.writes)

@@ -248,17 +248,6 @@ class Model(Machine):
             self.swarm.edit(self.ids[name], lambda spec: spec["Labels"].update(mended="x"))
         self.keep_frames()
 
-    def cycles_come_to_rest(self) -> None:
-        """Nothing is left to do within some minutes."""
-        quiet = 0
-        for _ in range(400):
-            self.swarm.tick()
-            before = len(self.swarm.writes)
-            plan = self.cycle()
-            quiet = quiet + 1 if plan.finished and len(self.swarm.writes) == before else 0
-            if quiet > 3:
-                break
-
     def idle_cycles_write_nothing(self) -> None:
         """I5: with and without what a process remembers."""
         writes = len(self.swarm.writes)
