@@ -199,10 +199,10 @@ class Mirror:
     def has_baked(self, service_id: str) -> bool:
         """Return whether tasks of a service have baked on it.
 
-        The record of the way back to it replaces the one that told so.
+        The record of the way back to it replaces the one that told so, and keeps that fact.
         """
         record = self.records.get(service_id)
-        return record is not None and (record.back or bool(record.done and not record.untried))
+        return record is not None and (record.baked or bool(record.done and not record.untried))
 
     def aside_for(self, service_id: str) -> SetAside | None:
         """Return the mark that sets it aside for a service: for all, or for that service alone."""

@@ -29,6 +29,8 @@ class RollRecord:
             Only an update that began later can be that of the roll.
         back: Whether the roll goes back to what the service had. An empty ``before`` then does not
             mean that it had no reference.
+        baked: Whether the roll goes back to a version on which the service has baked before. It may
+            also lead to one that the service had skipped.
         repairs: Whether the roll only repairs what somebody changed by hand. That is what ``docker
             service rollback`` restores then, so it is no word against the version.
         untried: Whether the service was scaled to 0, so that no task was there to bake. ``before``
@@ -43,6 +45,7 @@ class RollRecord:
     unhealthy: bool = False
     started: float = 0.0
     back: bool = False
+    baked: bool = False
     repairs: bool = False
     untried: bool = False
 
@@ -66,6 +69,7 @@ class RollRecord:
         flags = {
             "ill": self.unhealthy,
             "back": self.back,
+            "baked": self.baked,
             "repairs": self.repairs,
             "untried": self.untried,
         }
@@ -87,6 +91,7 @@ class RollRecord:
                 unhealthy=bool(raw.get("ill")),
                 started=float(raw.get("started", 0.0)),
                 back=bool(raw.get("back")),
+                baked=bool(raw.get("baked")),
                 repairs=bool(raw.get("repairs")),
                 untried=bool(raw.get("untried")),
             )

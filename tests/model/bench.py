@@ -124,6 +124,7 @@ class Bench(RuleBasedStateMachine):
             world = replace(world, swarm=self.watch.look_at_all())
             plan = decide(self.desired, world, self.memory, self.clock())
         self.former = world
+        self.a_world_is_seen(world)
         journal = Journal(logs.logger(), "default")
         journal.follow(world.swarm)
         applier = Applier(
@@ -144,6 +145,9 @@ class Bench(RuleBasedStateMachine):
         self.memory = remember(self.desired, self.memory, world, outcomes, self.clock())
         self._left, self._latest = self.swarm.contents(), self.clock()
         return plan
+
+    def a_world_is_seen(self, world: World) -> None:
+        """Take note of what a cycle has seen, before it acts."""
 
     def cycle_with_late_answers(self, late: Iterable[str]) -> None:
         """Run a cycle on the swarm as it is, and on answers of Vault of different ages.

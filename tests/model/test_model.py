@@ -18,9 +18,10 @@ from bridge.model.memory import Memory
 from bridge.model.mirror import Mirror
 from bridge.model.names import state_config_name
 from bridge.model.reasons import State
-from bridge.model.set_aside import By
+from bridge.model.set_aside import FAILURES, By
 from bridge.model.swarm_view import SwarmView
 from bridge.model.waves import wave_of
+from bridge.model.world import World
 from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
 from tests.model.machine import CANARY, NAMES, Machine, frame, ids, secrets
@@ -30,7 +31,23 @@ LONG = os.environ.get("BRIDGE_TEST_MODEL") == "long"
 
 
 class Model(Machine):
-    """What must hold, whatever happens."""
+    """What must hold, whatever happens.
+
+    Attributes:
+        baked: Ids of each service and version whose roll was seen to be done, with tasks.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.baked: set[tuple[str, str]] = set()
+
+    def a_world_is_seen(self, world: World) -> None:
+        self.baked |= {
+            (service_id, mirror.id)
+            for mirror in world.swarm.mirrors
+            for service_id, record in mirror.records.items()
+            if record.done and not record.untried
+        }
 
     # --- what must always hold -------------------------------------------------------------------
 
@@ -62,7 +79,7 @@ class Model(Machine):
         known = self.look().mirror_by_id
         for begun in after - before:
             mirror = known.get(begun)
-            if mirror is None:
+            if mirror is None or self.returns_from_a_failed_rollback(service_id, mirror):
                 continue
             own, everywhere = mirror.asides.get(service_id), mirror.asides.get("")
             newer = [known[i] for i in before if i in known and known[i].secret == mirror.secret]
@@ -73,6 +90,16 @@ class Model(Machine):
             assert own is None or own.by == By.SUSPECT or ills, (own, service_id)
             assert own is None or ills or len(after - before) == 1
             assert everywhere is None or (back and everywhere.by == By.FAILURE), everywhere
+
+    def returns_from_a_failed_rollback(self, service_id: str, mirror: Mirror) -> bool:
+        """ADR 48: it was well on what an operator set aside, and an older version has failed."""
+        everywhere = mirror.asides.get("")
+        if everywhere is None or everywhere.by != By.OPERATOR or service_id in mirror.asides:
+            return False
+        own = self.look().mirrors_of("default", mirror.secret)
+        marks = (other.aside_for(service_id) for other in own if other.order < mirror.order)
+        failed = any(mark and mark.by in FAILURES for mark in marks)
+        return failed and (service_id, mirror.id) in self.baked
 
     def no_file_goes_away(
         self, service_id: str, before: frozenset[str], after: frozenset[str]

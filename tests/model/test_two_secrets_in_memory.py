@@ -167,6 +167,20 @@ def test_where_a_rollback_fails_a_service_keeps_what_it_had(action: str, ill: bo
     assert pair.look().service_by_name["api"].secret_ids == {ids["db_v3"], ids["key_v1"]}
 
 
+@pytest.mark.parametrize("action", ["pause", "continue"])
+def test_where_a_rollback_fails_a_service_does_not_return_to_what_never_worked(action: str) -> None:
+    """The operator steps in while it is on its way back, through versions that it had skipped."""
+    pair = Pair(action)
+    for _ in range(3):
+        pair.comes("db", POISON)
+        pair.cycle()
+    ids = {raw["Spec"]["Name"]: raw["ID"] for raw in pair.swarm.secrets()}
+    while ids["db_v3"] not in pair.look().services[0].secret_ids:
+        pair.seconds_pass(1)
+    pair.goes_back(2)
+    assert pair.rests() == (["db_v1", "key_v1"], ["db_v2", "db_v4"])
+
+
 @pytest.mark.parametrize("bad", [POISON, LATE])
 @ACTIONS
 def test_a_bad_version_takes_no_other_file_away(action: str, bad: str) -> None:
