@@ -20,7 +20,7 @@ class ExchangeableSwarm(PrivateSwarm):
     """As a private swarm; begins with the installed engine."""
 
     def exchange(self, engine: Path, **environ: str) -> None:
-        """Stop the engine and start another one in its place.
+        """Stop the engine and start another one in its place, on the same containerd.
 
         Args:
             engine: Tree of its packages.
@@ -32,7 +32,8 @@ class ExchangeableSwarm(PrivateSwarm):
         )
         (init,) = _children(self._server.process.pid)
         for child in _children(init):
-            os.kill(child, signal.SIGTERM)
+            if _program(child) == "dockerd":  # nothing would start containerd again
+                os.kill(child, signal.SIGTERM)
         eventually(lambda: self._manages(before))
 
     def _manages(self, version: str) -> bool:
@@ -57,6 +58,13 @@ class ExchangeableSwarm(PrivateSwarm):
         new.write_text(f'#!/bin/sh\n{" ".join(words)} exec {shlex.quote(dockerd)} "$@"\n')
         new.chmod(0o755)
         new.rename(file)
+
+
+def _program(pid: int) -> str:
+    try:
+        return Path(f"/proc/{pid}/comm").read_text().strip()
+    except OSError:
+        return ""  # it has just ended
 
 
 def _children(pid: int) -> list[int]:
