@@ -11,6 +11,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from tests.support.processes import alone_in
+
 _PACKAGES = ("docker.io", "containerd", "docker-cli")
 _KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 _CONFIGURATION = """\
@@ -30,17 +32,18 @@ def engine_of(suite: str, folder: Path) -> Path:
         RuntimeError: This is no Debian machine, or the packages cannot be had.
     """
     tree = folder / suite
-    if (tree / "complete").exists():
-        return tree
-    shutil.rmtree(tree, ignore_errors=True)
-    apt = folder / f"apt-{suite}"
-    try:
-        _extract(suite, tree, apt)
-    except (OSError, subprocess.CalledProcessError) as error:
-        raise RuntimeError(f"no engine of Debian {suite} here: {error}") from error
-    finally:
-        shutil.rmtree(apt, ignore_errors=True)
-    (tree / "complete").touch()
+    with alone_in(folder):
+        if (tree / "complete").exists():
+            return tree
+        shutil.rmtree(tree, ignore_errors=True)
+        apt = folder / f"apt-{suite}"
+        try:
+            _extract(suite, tree, apt)
+        except (OSError, subprocess.CalledProcessError) as error:
+            raise RuntimeError(f"no engine of Debian {suite} here: {error}") from error
+        finally:
+            shutil.rmtree(apt, ignore_errors=True)
+        (tree / "complete").touch()
     return tree
 
 

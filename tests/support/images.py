@@ -19,7 +19,7 @@ from pathlib import Path
 
 from image.collect import HOME, Tree, surround
 from tests.support.lab import ROOT
-from tests.support.processes import Server
+from tests.support.processes import Server, alone_in
 from tests.support.requirements import DEBOOTSTRAP, HAPROXY
 from tests.support.swarm import Engine, PrivateSwarm
 
@@ -107,14 +107,15 @@ def _pack(tree: Path, target: Path) -> None:
 def wheels() -> Path:
     """Return a folder with the wheels that the bridge runs with."""
     folder = CACHE / f"wheels-{hashlib.sha256(_RUN.read_bytes()).hexdigest()[:16]}"
-    if not folder.exists():
-        for old in CACHE.glob("wheels-*"):
-            shutil.rmtree(old, ignore_errors=True)
-        with tempfile.TemporaryDirectory(dir=CACHE) as made:
-            download = ["download", "--quiet", "--disable-pip-version-check", "--no-deps"]
-            options = ["--only-binary", ":all:", "--require-hashes", "-r", str(_RUN)]
-            _run(sys.executable, "-m", "pip", *download, "--dest", f"{made}/wheels", *options)
-            Path(made, "wheels").rename(folder)
+    with alone_in(CACHE):
+        if not folder.exists():
+            for old in CACHE.glob("wheels-*"):
+                shutil.rmtree(old, ignore_errors=True)
+            with tempfile.TemporaryDirectory(dir=CACHE) as made:
+                download = ["download", "--quiet", "--disable-pip-version-check", "--no-deps"]
+                options = ["--only-binary", ":all:", "--require-hashes", "-r", str(_RUN)]
+                _run(sys.executable, "-m", "pip", *download, "--dest", f"{made}/wheels", *options)
+                Path(made, "wheels").rename(folder)
     return folder
 
 
@@ -145,18 +146,18 @@ def _cached(name: str, suffix: str, make: Callable[[Path], None], *sources: Path
     """Return a file of the cache; made where there is none that was made of the same sources."""
     parts = [sys.version.encode(), *(source.read_bytes() for source in sources)]
     key = hashlib.sha256(b"\n".join(parts)).hexdigest()[:16]
-    CACHE.mkdir(parents=True, exist_ok=True)
     found = CACHE / f"{name}-{key}{suffix}"
-    if not found.exists():
-        for old in CACHE.glob(f"{name}-*{suffix}"):
-            old.unlink(missing_ok=True)
-        with tempfile.NamedTemporaryFile(dir=CACHE, suffix=suffix, delete=False) as file:
-            made = Path(file.name)
-        try:
-            make(made)
-            made.rename(found)
-        finally:
-            made.unlink(missing_ok=True)
+    with alone_in(CACHE):
+        if not found.exists():
+            for old in CACHE.glob(f"{name}-*{suffix}"):
+                old.unlink(missing_ok=True)
+            with tempfile.NamedTemporaryFile(dir=CACHE, suffix=suffix, delete=False) as file:
+                made = Path(file.name)
+            try:
+                make(made)
+                made.rename(found)
+            finally:
+                made.unlink(missing_ok=True)
     return found
 
 
