@@ -77,7 +77,7 @@ test-delivery: $(STAMP) ## Run the commands of the documents, the image and its 
 	$(PYTEST) -m "delivery and not acceptance"
 
 acceptance: $(STAMP) ## Run all tests in their long form
-	BRIDGE_TEST_MODEL=long $(PYTEST) -m "acceptance or not acceptance" --timeout 1800
+	$(PYTEST) -m "acceptance or not acceptance" --timeout 1800
 
 HASHICORP := .hashicorp/bin/vault
 $(HASHICORP):

@@ -37,11 +37,14 @@ _LONGEST_FIRST = ("docs", "model", "integration", "cli", "contract", "bench", "p
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Run the short tests last, so that no process is left alone with a long one at the end.
 
-    Within a folder the order stays as it was shuffled.
+    Within a folder the order stays as it was shuffled. The batches of the models come after the
+    tests on real servers: they never wait, so they use the processors while the last of these do.
     """
 
     def place(item: pytest.Item) -> int:
         folder = item.path.relative_to(_TESTS).parts[0]
+        if folder == "model" and item.get_closest_marker("acceptance"):
+            folder = "bench"
         return _LONGEST_FIRST.index(folder) if folder in _LONGEST_FIRST else -1
 
     items.sort(key=place)

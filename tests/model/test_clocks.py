@@ -6,9 +6,8 @@ And what Vault cannot take back is written by the one that leads, immediately af
 from __future__ import annotations
 
 import io
-import os
 
-from hypothesis import HealthCheck, Phase, settings
+from hypothesis import Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
@@ -30,9 +29,9 @@ from bridge.observe_swarm import look_at_swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.clocks import Machine
+from tests.model.runs import in_batches, run_batch, short_form
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
 
-LONG = os.environ.get("BRIDGE_TEST_MODEL") == "long"
 HOUR = 3600.0
 LEASE = 120.0
 PEACE = 100
@@ -186,10 +185,11 @@ class ClockModel(RuleBasedStateMachine):
 
 TestClockModel = ClockModel.TestCase
 TestClockModel.settings = settings(
-    max_examples=300 if LONG else 3,
-    stateful_step_count=20 if LONG else 10,
+    short_form(examples=3, steps=10),
     phases=[Phase.explicit, Phase.generate],  # minutes pass in a step, so that shrinking takes long
-    derandomize=not LONG,
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
 )
+
+
+@in_batches
+def test_many_random_examples(batch: int) -> None:
+    run_batch(ClockModel, examples=300, steps=20)

@@ -6,12 +6,10 @@ the trouble ends each secret has one user, on which all its services are.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from dataclasses import replace
 from typing import ParamSpec
 
-from hypothesis import HealthCheck, settings
 from hypothesis.stateful import invariant
 
 from bridge.model.labels import ACCESSOR, LEASE
@@ -22,10 +20,10 @@ from bridge.model.swarm_view import SwarmView
 from bridge.model.timestamps import instant
 from tests.model.leased import LEASED, OVERLAP_MAX, PROVISIONAL, SERVICES, LeasedMachine
 from tests.model.machine import ids, secrets
+from tests.model.runs import in_batches, run_batch, short_form
 from tests.support.fakes import Json
 from tests.support.fakes.leases import VALID_AFTER, Lease
 
-LONG = os.environ.get("BRIDGE_TEST_MODEL") == "long"
 OVER = ("shutdown", "failed")
 LONG_PEACE = 90.0
 """Seconds in which a rotation is through, if nobody meddles."""
@@ -267,10 +265,9 @@ class LeasedModel(LeasedMachine):
 
 
 TestLeasedModel = LeasedModel.TestCase
-TestLeasedModel.settings = settings(
-    max_examples=1000 if LONG else 12,
-    stateful_step_count=40 if LONG else 25,
-    derandomize=not LONG,
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
-)
+TestLeasedModel.settings = short_form(examples=12, steps=25)
+
+
+@in_batches
+def test_many_random_examples(batch: int) -> None:
+    run_batch(LeasedModel, examples=1000, steps=40)

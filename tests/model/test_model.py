@@ -6,10 +6,8 @@ invariants hold after each step, and once the trouble ends everything comes to r
 
 from __future__ import annotations
 
-import os
 from typing import cast
 
-from hypothesis import HealthCheck, settings
 from hypothesis.stateful import invariant
 
 from bridge.decide.services.progress import progress_of
@@ -25,9 +23,8 @@ from bridge.model.world import World
 from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
 from tests.model.machine import CANARY, NAMES, Machine, frame, ids, secrets
+from tests.model.runs import in_batches, run_batch, short_form
 from tests.support.fakes import Json
-
-LONG = os.environ.get("BRIDGE_TEST_MODEL") == "long"
 
 
 class Model(Machine):
@@ -289,10 +286,9 @@ def _newest(view: SwarmView, name: str) -> Mirror:
 
 
 TestModel = Model.TestCase
-TestModel.settings = settings(
-    max_examples=1000 if LONG else 16,
-    stateful_step_count=40 if LONG else 30,
-    derandomize=not LONG,
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
-)
+TestModel.settings = short_form(examples=16, steps=30)
+
+
+@in_batches
+def test_many_random_examples(batch: int) -> None:
+    run_batch(Model, examples=1000, steps=40)
