@@ -47,7 +47,7 @@ class LeasedMachine(Bench):
     """Two leased secrets and a plain one, two services, and everybody who may meddle.
 
     Attributes:
-        good_cycles: When the bridge ran a cycle in which nothing was away or went wrong.
+        good_cycles: When the bridge ran a cycle, in a second in which nothing was away or failed.
         peace: Since when nobody has meddled with anything.
         by_hand: Leases that were over when somebody moved a service to them by hand.
         alone: Whether no bridge ever acted on what it saw too long ago.
@@ -59,6 +59,7 @@ class LeasedMachine(Bench):
         self.others_memory = Memory()
         self.ids: dict[str, str] = {}
         self.good_cycles: list[float] = []
+        self._troubled = 0.0
         self.peace = 0.0
         self.alone = True
         self.down: set[str] = set()
@@ -132,12 +133,15 @@ class LeasedMachine(Bench):
 
     def cycle(self, world: World | None = None) -> Plan:
         plan = super().cycle(world)
-        if world is None and not (self.leases.away or self.leases.database_away):
+        if self.leases.away or self.leases.database_away:
+            self._troubled = self.clock()
+        if world is None and self._troubled != self.clock():
             self.good_cycles.append(self.clock())
         return plan
 
     def trouble_in(self, after: int, done: bool, error: BaseException) -> None:
         """Let a write to Vault or to the swarm go wrong, whichever comes."""
+        self._troubled = self.clock()
         trouble = self.failing(after, done, error)
 
         def in_vault(what: str, is_done: bool) -> None:

@@ -142,7 +142,7 @@ class LeasedModel(LeasedMachine):
         if lease.ends >= lease.started + lease.longest - 1.5:
             return "its hard end came in the middle of trouble" * self.is_trouble(lease.ends)
         from_ = lease.ends - 0.4 * lease.granted
-        seen = [at for at in self.good_cycles if from_ <= at <= lease.ends]
+        seen = [at for at in self.good_cycles if from_ <= at < lease.ends]
         return "nobody could renew it" * (not seen or seen[-1] - seen[0] < 4)
 
     def is_trouble(self, at: float) -> bool:

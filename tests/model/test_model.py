@@ -15,7 +15,7 @@ from bridge.model.labels import WOKEN
 from bridge.model.memory import Memory
 from bridge.model.mirror import Mirror
 from bridge.model.names import state_config_name
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
 from bridge.model.set_aside import FAILURES, By
 from bridge.model.swarm_view import SwarmView
 from bridge.model.waves import wave_of
@@ -25,6 +25,8 @@ from bridge.servers.swarm import Swarm
 from tests.model.machine import CANARY, NAMES, Machine, frame, ids, secrets
 from tests.model.runs import in_batches, run_batch, short_form
 from tests.support.fakes import Json
+
+_BLOCKED = (Reason.CANNOT_BE_SCHEDULED, Reason.IMAGE_MISSING, Reason.CANNOT_START)
 
 
 class Model(Machine):
@@ -130,6 +132,8 @@ class Model(Machine):
             for service in condition.services
             if service.state in {State.DEGRADED, State.HELD}
         }
+        # A way back that is blocked has no mark, and its condition may name a later hold.
+        held |= {hold.service for hold in self.plan.holds if hold.reason in _BLOCKED}
         flying = 0
         for service in view.services:
             ours = [view.mirror_by_id[i] for i in service.secret_ids if i in view.mirror_by_id]
