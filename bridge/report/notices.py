@@ -43,6 +43,7 @@ class ReceiverState:
         words: The description of each problem.
         old: Problems that existed when this process became the leader.
         told: Problems that were reported, or are on their way.
+        presumed: Those of them that only count as reported, by case 3.
         over: When each reported place was well again, until that is reported.
         sent: When the last message of an event and cause was sent.
         happened: What was done and is not reported yet.
@@ -53,6 +54,7 @@ class ReceiverState:
     words: Mapping[Trouble, str] = field(default_factory=dict)
     old: frozenset[Trouble] = frozenset()
     told: frozenset[Trouble] = frozenset()
+    presumed: frozenset[Trouble] = frozenset()
     over: Mapping[Place, float] = field(default_factory=dict)
     sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
     happened: tuple[Happening, ...] = ()
@@ -115,13 +117,16 @@ def _seen(
     receiver: Receiver, former: ReceiverState, now: Mapping[Trouble, str], at: float
 ) -> ReceiverState:
     ended = {trouble for trouble in former.old - now.keys() if _is_told_at_once(receiver, trouble)}
+    presumed = (former.presumed & former.told) | (ended - former.told)
+    again = presumed & now.keys()  # before it had recovered: nobody may know of it yet
     return replace(
         former,
         began=at if former.began is None else former.began,
         since={trouble: former.since.get(trouble, at) for trouble in now},
         words=now,
-        old=former.old & now.keys(),
-        told=former.told | ended,
+        old=(former.old & now.keys()) | again,
+        told=(former.told | ended) - again,
+        presumed=presumed - again,
     )
 
 

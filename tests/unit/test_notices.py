@@ -286,6 +286,16 @@ def test_what_the_former_leader_told_recovers_under_the_next() -> None:
     assert pager.after(30, FINE) == []
 
 
+def test_a_failure_from_before_a_restart_that_comes_back_and_lasts_is_told() -> None:
+    """The former leader may never have sent it."""
+    watched = Watched(begun=False)
+    assert watched.after(0, failed("db")) == []
+    assert watched.after(10, replace(FINE, conditions=(condition(state=State.ROLLING),))) == []
+    assert watched.after(20, failed("db")) == []
+    assert titles(watched.after(80, failed("db"))) == ["Roll failed: db (RollFailed)"]
+    assert watched.after(999, failed("db")) == []
+
+
 def test_only_the_bridge_that_leads_tells_and_it_begins_anew() -> None:
     watched = Watched()
     assert watched.after(1, failed("db"), leader="other") == []
