@@ -199,7 +199,7 @@ class Mirror:
     def has_baked(self, service_id: str) -> bool:
         """Return whether tasks of a service have baked on it.
 
-        The record of the way back to it replaces the one that told so, and keeps that fact.
+        The record of another roll to it replaces the one that told so, and keeps that fact.
         """
         record = self.records.get(service_id)
         return record is not None and (record.baked or bool(record.done and not record.untried))

@@ -29,8 +29,8 @@ class RollRecord:
             Only an update that began later can be that of the roll.
         back: Whether the roll goes back to what the service had. An empty ``before`` then does not
             mean that it had no reference.
-        baked: Whether the roll goes back to a version on which the service has baked before. It may
-            also lead to one that the service had skipped.
+        baked: Whether the service has baked on this version before. ``back`` does not tell: the way
+            back may lead to a version that the service had skipped.
         repairs: Whether the roll only repairs what somebody changed by hand. That is what ``docker
             service rollback`` restores then, so it is no word against the version.
         untried: Whether the service was scaled to 0, so that no task was there to bake. ``before``

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.support.lab import Lab
+from tests.support.processes import eventually
 
 Json = dict[str, Any]
 
@@ -80,6 +83,32 @@ def test_a_task_that_no_node_takes_is_no_failure_of_the_version(lab: Lab) -> Non
     assert not process.lines("set_aside")
     for name in words:
         _nothing_is_noted(lab, f"pw_{name}_v2", f"pw_{name}_v3")
+
+
+@pytest.mark.acceptance
+def test_a_second_blocked_roll_goes_back_to_what_runs_and_the_remedy_works(lab: Lab) -> None:
+    """The version between them would put another task into the slot that no node takes."""
+    api = lab.name("api")
+    lab.settings(rollout={"bake": "500ms", "timeout": "100s"})
+    lab.secret("pw", {"api": {"target": "pw"}})
+    lab.rotate("pw")
+    lab.sync()
+    lab.service("api", replicas=1, secrets=[(lab.name("pw_v1"), "pw")])
+    lab.swarm.update_service(api, _publish)
+    lab.swarm.wait_running(api, 1)
+    lab.sync()
+    process = lab.start()
+    for version in (2, 3):
+        value = lab.rotate("pw")
+        process.wait_for("blocked", docker_secret=lab.name(f"pw_v{version}"))
+    eventually(lambda: lab.swarm.references(api) != {"pw": lab.name("pw_v3")})
+    assert lab.swarm.references(api) == {"pw": lab.name("pw_v1")}
+
+    lab.cli("sync", "--timeout", "240", code=3)
+    lab.swarm.update_service(api, _stop_first)
+    process.wait_for("good", docker_secret=lab.name("pw_v3"))
+    assert lab.swarm.read(api, "pw") == [value]
+    assert process.stop() == 0
 
 
 def test_an_image_that_is_not_there_is_no_failure_of_the_version(lab: Lab) -> None:

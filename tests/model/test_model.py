@@ -167,7 +167,8 @@ class Model(Machine):
             for other in view.services:
                 if mirror.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     there = mirror.id in other.secret_ids and not mirror.open_record(other.id)
-                    assert there or mirror.rolled(other.id), (service_id, other.name, mirror)
+                    rolled = mirror.rolled(other.id) or (other.id, mirror.id) in self.baked
+                    assert there or rolled, (service_id, other.name, mirror)
 
     def a_version_is_removed(self, secret_id: str) -> None:
         """What services come back to stays, whatever is set aside: also while they are gone."""

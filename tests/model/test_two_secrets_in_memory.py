@@ -181,6 +181,48 @@ def test_where_a_rollback_fails_a_service_does_not_return_to_what_never_worked(a
     assert pair.rests() == (["db_v1", "key_v1"], ["db_v2", "db_v4"])
 
 
+def test_what_has_baked_is_known_while_a_service_is_rolled_to_it_again() -> None:
+    pair = Pair("pause")
+    pair.comes("db", "good")
+    pair.rests()
+    pair.goes_back(1)
+    pair.rests()
+    Operator(cast("Swarm", pair.swarm), pair.desired, clock=pair.clock).resume("db", "")
+    pair.seconds_pass(6)
+    pair.swarm.spoil(pair.look().mirrors_of("default", "db")[-1].id, POISON)
+    pair.goes_back(1)
+    assert pair.rests() == (["db_v2", "key_v1"], ["db_v1"])
+
+
+def test_a_rollback_that_is_blocked_goes_no_further_back() -> None:
+    """Nobody chose an older version, and it may be revoked."""
+    pair = Pair("pause")
+    for _ in range(2):
+        pair.comes("db", "good")
+        pair.rests()
+    pair.swarm.started.clear()
+    pair.swarm.unplaced.add("api")
+    pair.goes_back(2)
+    pair.seconds_pass(30)
+    pair.swarm.unplaced.clear()
+    assert pair.rests() == (["db_v2", "key_v1"], [])
+    assert (pair.service, pair.look().mirrors_of("default", "db")[-1].id) not in pair.swarm.started
+
+
+def test_a_blocked_roll_without_a_way_back_does_not_keep_a_newer_version_away() -> None:
+    """Its tasks start at last, and fail: only the newer one can help."""
+    pair = Pair("pause")
+    pair.comes("db", "good")
+    pair.rests()
+    pair.swarm.spoil(pair.look().mirrors_of("default", "db")[-1].id, POISON)
+    pair.swarm.unplaced.add("api")
+    pair.goes_back(1)
+    pair.seconds_pass(30)
+    pair.swarm.unplaced.clear()
+    pair.comes("db", "good")
+    assert pair.rests()[0] == ["db_v3", "key_v1"]
+
+
 @pytest.mark.parametrize("bad", [POISON, LATE])
 @ACTIONS
 def test_a_bad_version_takes_no_other_file_away(action: str, bad: str) -> None:

@@ -275,6 +275,6 @@ def _record_of(want: Want, mirror: Mirror, state: ServiceState, now: float) -> R
         unhealthy=unhealthy,
         started=service.update_started,
         back=back,
-        baked=back and mirror.has_baked(service.id),
+        baked=mirror.has_baked(service.id),
         repairs=is_repair(service, want, mirror),
     )

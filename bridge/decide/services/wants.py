@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from bridge.decide.services.by_hand import kept_by_hand
 from bridge.decide.services.files import Files, files_of
+from bridge.decide.services.way_back import before_blocked_roll, ids_of, restored
 from bridge.decide.services.way_on import has_suspect, last_resort, no_way_back
 from bridge.decide.versions.target import Target
 from bridge.model.conditions import Hold
@@ -137,7 +137,7 @@ def _want_of(
     references = service.references_to(own)
     mirrors = [own[ref.secret_id] for ref in references]
     held = min(mirrors, key=by_order) if len(mirrors) > 1 else next(iter(mirrors), None)
-    found = _destination(service, target, held, references)
+    found = _destination(service, target, held, references, swarm)
     if isinstance(found, Want) and found.back:  # 1
         return found
     wanted = versions.files.get(service.name, ())
@@ -228,24 +228,33 @@ class _Forward:
 
 
 def _destination(
-    service: Service, target: Target, held: Mirror | None, references: tuple[Reference, ...]
+    service: Service,
+    target: Target,
+    held: Mirror | None,
+    references: tuple[Reference, ...],
+    swarm: SwarmView,
 ) -> _Forward | Want:
     """Return the version that a service may move forward to; a Want where it goes back or stays."""
     leaving = None
     if held and (held.asides or held.blocks) and held in target.mirrors:
-        leaving = _leaving(service, target, held, references)
+        leaving = _leaving(service, target, held, references, swarm)
         if leaving and leaving.hold and has_suspect(service, target, held):
             leaving = None  # that one may be the way on
     return leaving or _newest(service, target, held, references)
 
 
 def _leaving(
-    service: Service, target: Target, held: Mirror, references: tuple[Reference, ...]
+    service: Service,
+    target: Target,
+    held: Mirror,
+    references: tuple[Reference, ...],
+    swarm: SwarmView,
 ) -> Want | None:
     """Return how a service leaves the version that it is on; None where that is no obstacle.
 
     1. Its roll is blocked, and is to go back: tasks that wait keep the service's slots, and the
-       engine may stop one that runs for them. It stays where there is no way back.
+       engine may stop one that runs for them. Without a way back it is judged like any other: a
+       newer version may be the only way on.
     2. The version is a suspect that has its turn alone just now: the mark tells that this was
        begun, not how it ended, and any write would replace the update that the engine is at.
     3. It is set aside, and the newest version that may be used is older, or is what it had before
@@ -256,16 +265,16 @@ def _leaving(
     block, mark = held.block_for(service.id), held.aside_for(service.id)
     if block is None and mark is None:
         return None
-    stays = Want(target=target, mirror=held, held=held, references=references)
     under_way = held.open_record(service.id) is not None
     if block and block.back and under_way:  # 1
-        older = _older(service, target, held)
+        older = before_blocked_roll(service, target, held, swarm)
         back = _back(service, target, older, held, references, block.why)
-        return back if back.swap else stays
+        if back.swap:
+            return back
     if mark is None:
         return None
     if mark.by == By.SUSPECT and mark.tried and under_way:  # 2
-        return stays
+        return Want(target=target, mirror=held, held=held, references=references)
     newest = target.for_service(service.id)
     if newest == held:
         return None  # it has again what it had before an operator's rollback
@@ -308,16 +317,6 @@ def _stays(target: Target, held: Mirror, mirror: Mirror) -> bool:
     return held.outlived and mirror.made_before(held)  # 3
 
 
-def _older(service: Service, target: Target, held: Mirror) -> Mirror | None:
-    """Return the newest version below the one that a service is on that may be used there.
-
-    One that has failed comes last.
-    """
-    older = (m for m in target.mirrors if m.order < held.order)
-    usable = [m for m in older if m.id not in target.ended and not m.aside_for(service.id)]
-    return max(usable, key=lambda mirror: mirror.is_sound_for(service.id), default=None)
-
-
 # --- the way back --------------------------------------------------------------------------------
 
 
@@ -340,8 +339,8 @@ def _back(
     3. There is neither: it is held on what it is on.
     """
     name = target.secret.name
-    before = _before(service, target, mirror, held)
-    if before is not None and mirror and _ids(before) != {mirror.id}:  # 1
+    before = restored(service, target, mirror, held)
+    if before is not None and mirror and ids_of(before) != {mirror.id}:  # 1
         mirror = None
     if before is None and mirror is None:  # 3
         hold = no_way_back(service, target, held, why)
@@ -358,58 +357,3 @@ def _back(
         restore=before,
     )
     return Want(target=target, mirror=mirror, held=held, references=references, swap=swap, back=why)
-
-
-def _before(
-    service: Service, target: Target, mirror: Mirror | None, held: Mirror
-) -> tuple[Mapping[str, Any], ...] | None:
-    """Return the references that are put back as the record has them; None where none are.
-
-    1. There is no record of a roll that moved forward. That of a roll back tells of no reference.
-    2. There is a version that may be used, and it goes before what the service had.
-    3. What it had is set aside for it, or by an operator: it would fail there too.
-    4. The credential that it had is over: new tasks could not log in with it.
-
-    Args:
-        mirror: The newest version that may be used.
-    """
-    record = held.open_record(service.id)
-    if record is None or record.back:  # 1
-        return None
-    before = record.before
-    if mirror and not _may_go_before(before, mirror, target):  # 2
-        return None
-    if _was_refused(before, service, target):  # 3
-        return None
-    if _ids(before) & target.ended:  # 4
-        return None
-    return before
-
-
-def _ids(references: tuple[Mapping[str, Any], ...]) -> set[str]:
-    return {ref["SecretID"] for ref in references}
-
-
-def _may_go_before(before: tuple[Mapping[str, Any], ...], mirror: Mirror, target: Target) -> bool:
-    """Return whether a service goes to what it had, rather than to the newest that may be used.
-
-    So it is where both are one, and where it had a version that Vault was restored to before: on
-    that it was well, and what is older in Vault may be long revoked.
-    """
-    ids = _ids(before)
-    had_one = bool(ids)  # else its reference was added, and is not taken away while one is usable
-    return ids == {mirror.id} or (had_one and ids <= {other.id for other in target.others})
-
-
-def _was_refused(before: tuple[Mapping[str, Any], ...], service: Service, target: Target) -> bool:
-    """Return whether what a service had before is set aside for it, or by an operator.
-
-    What failed elsewhere only (``on_failure: all``) it had, and may have again.
-    """
-    ids = _ids(before)
-    for mirror in target.mirrors:
-        own, everywhere = mirror.asides.get(service.id), mirror.asides.get("")
-        operators = everywhere is not None and everywhere.by == By.OPERATOR
-        if mirror.id in ids and ((own and own.by != By.SERVICE) or operators):
-            return True
-    return False

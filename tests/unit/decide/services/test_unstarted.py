@@ -220,6 +220,30 @@ def test_the_service_goes_back_without_its_mark_being_one_against_the_version() 
     assert "set aside" not in roll.why
 
 
+@pytest.mark.parametrize(
+    ("before", "runs", "to"),
+    [
+        pytest.param(["db_v1"], ["db_v1"], "db_v1", id="one was skipped"),
+        pytest.param(["db_v1"], None, "db_v1", id="its task was stopped first"),
+        pytest.param(["db_v1"], ["db_v2"], "db_v2", id="the one between was still baking"),
+        pytest.param(["db_v2"], ["db_v1"], "db_v1", id="the one between never started"),
+        pytest.param(["by_hand"], ["by_hand"], "by_hand", id="it had a hand-made one"),
+        pytest.param([], [], "", id="it had none"),
+    ],
+)
+def test_it_goes_back_to_what_it_had_and_not_to_the_next_older_version(
+    before: list[str], runs: list[str] | None, to: str
+) -> None:
+    """Any other version needs new tasks, which do not start either."""
+    api = service_of("api", "db_v3", update=UpdateState.UPDATING)
+    tasks = [task_of(api, "db_v3", number=2, state="rejected", error=NO_IMAGE, seen=NOW - 1)]
+    tasks += [] if runs is None else [task_of(service_of("api", *runs), *runs, number=1)]
+    blocked = secret_of(3, labels=opened(*before) | mark())
+    world = world_of(document(3), [secret_of(1, labels=WELL), secret_of(2), blocked], [api], tasks)
+    (roll,) = actions_of(plan_of(DESIRED, world), RollService)
+    assert [swap.to_name for swap in roll.swaps] == [to]
+
+
 def test_what_somebody_else_changed_meanwhile_is_left_to_them() -> None:
     """The words are told, and the service is not moved against its owner."""
     service = replace(API, frame="another", update=UpdateState.PAUSED)
