@@ -143,9 +143,15 @@ def _room(error: str) -> str:
 
 
 def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
-    """Return the engine's words where Swarm rolled back for a task that never started."""
-    on_it = [task for task in tasks if wanted & task.secret_ids and not task.lost]
-    refused = [task for task in on_it if task.refused]
-    if not refused or any(task.ended_by_itself for task in on_it):
+    """Return the engine's words where Swarm rolled back for a task that never started.
+
+    Only tasks with the same secrets as the latest count. The engine lists those of earlier updates
+    too, which may have had one of the versions, and have crashed on another.
+    """
+    on_it = (task for task in tasks if wanted & task.secret_ids and not task.lost)
+    over = [task for task in on_it if task.refused or task.ended_by_itself]
+    if not over:
         return ""
-    return max(refused, key=lambda task: task.seen).error
+    latest = max(over, key=lambda task: task.seen)
+    ran = any(task.ended_by_itself for task in over if task.secret_ids == latest.secret_ids)
+    return "" if ran else latest.error

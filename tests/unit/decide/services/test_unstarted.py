@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from bridge.decide.services.unstarted import swarmed_back
 from bridge.model.actions import Annotate, MintGeneration, RollService
 from bridge.model.blocked import Blocked
 from bridge.model.desired import FileFields, Rollout
@@ -189,6 +190,18 @@ def test_swarms_own_rollback_for_a_task_that_never_started() -> None:
     assert note.drop == {f"{ROLL}id-api"}
     assert not actions_of(plan, RollService)
     assert plan.conditions[0].reason == Reason.IMAGE_MISSING
+
+
+@pytest.mark.parametrize(("crashed", "words"), [(NOW - 60, NO_IMAGE), (NOW, "")])
+def test_only_tasks_of_the_latest_update_tell_why_swarm_rolled_it_back(
+    crashed: float, words: str
+) -> None:
+    """The engine still lists those of an earlier one, which had one of the same versions."""
+    refused = task_of(API, "db_v1", "key_v2", state="rejected", error=NO_IMAGE, seen=NOW - 30)
+    error = "task: non-zero exit (3)"
+    ended = task_of(API, "db_v1", "key_v1", number=2, state="failed", error=error, seen=crashed)
+    moved = (refused if words else ended).secret_ids
+    assert swarmed_back([refused, ended], moved) == words
 
 
 def test_two_versions_that_moved_together_are_no_suspects() -> None:
