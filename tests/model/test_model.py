@@ -24,7 +24,7 @@ from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
 from tests.model.machine import CANARY, NAMES, Machine, frame, ids, secrets
 from tests.model.runs import in_batches, run_batch, short_form
-from tests.support.fakes import Json
+from tests.support.fakes import POISON, Json
 
 _BLOCKED = (Reason.CANNOT_BE_SCHEDULED, Reason.IMAGE_MISSING, Reason.CANNOT_START)
 
@@ -297,3 +297,23 @@ TestModel.settings = short_form(examples=16, steps=30)
 @in_batches
 def test_many_random_examples(batch: int) -> None:
     run_batch(Model, examples=1000, steps=40)
+
+
+def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() -> None:
+    """The service crashes on it, and is up just when the next version of another secret comes."""
+    model = Model()
+    model.begin(
+        actions=("pause", "continue", "pause"),
+        replicas=(0, 3, 0),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        keep=1,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+    )
+    model.time_passes(8)
+    model.rotate("key", POISON)
+    model.time_passes(10)
+    model.deployed_again("b", replicas=1, away=0, same=True)
+    model.teardown()

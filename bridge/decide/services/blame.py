@@ -259,10 +259,12 @@ def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirro
 def _is_doubtful(mirror: Mirror, service_id: str) -> bool:
     """Return whether a version that a service is on has yet to prove itself there, or failed.
 
-    One that a service goes back to may have been good, and its credential may be over since.
+    One that a service goes back to may have been good, and its credential may be over since. One
+    that came by a stack deploy has no record, and has proved nothing until it is good.
     """
     record = mirror.open_record(service_id)
-    return bool(record and (record.back or not mirror.good)) or service_id in mirror.asides
+    unproven = not (mirror.good or mirror.rolled(service_id))
+    return unproven or bool(record and record.back) or service_id in mirror.asides
 
 
 def _acquit(

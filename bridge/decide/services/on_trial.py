@@ -67,7 +67,12 @@ def _first(
 
 
 def _may_help(state: ServiceState, want: Want) -> bool:
-    """Return whether it replaces what the service goes back to, or was found to fail on."""
+    """Return whether it replaces what the service goes back to, or was found to fail on.
+
+    A suspect cannot help a service that stays down: it is only tried on a healthy one.
+    """
+    if want.alone and not state.moving:
+        return False
     record = want.held.open_record(state.service.id) if want.held else None
     return record is not None and (record.back or not state.moving)
 
