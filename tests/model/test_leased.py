@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import ParamSpec
 
+import pytest
 from hypothesis.stateful import invariant
 
 from bridge.model.labels import ACCESSOR, LEASE
@@ -271,3 +272,40 @@ TestLeasedModel.settings = short_form(examples=12, steps=25)
 @in_batches
 def test_many_random_examples(batch: int) -> None:
     run_batch(LeasedModel, examples=1000, steps=40)
+
+
+# --- what few random examples may not come to ----------------------------------------------------
+
+
+@pytest.fixture
+def model() -> LeasedModel:
+    """A model at rest, with tasks on each node."""
+    made = LeasedModel()
+    made.begin(
+        actions=["rollback", "pause"],
+        replicas=[3, 3],
+        in_flight=2,
+        everybody=False,
+        lags=False,
+        default=60.0,
+        longest=1e5,
+        every=None,
+        verified=False,
+    )
+    return made
+
+
+def test_a_credential_lives_on_for_a_task_on_a_node_that_is_down(model: LeasedModel) -> None:
+    """I4."""
+    model.a_node_dies("n2")
+    model.a_whole_rotation("db", "", "")
+    model.teardown()
+
+
+def test_no_service_gets_a_credential_whose_custody_stays_provisional(model: LeasedModel) -> None:
+    """I10."""
+    model.rotate("db", "", "")
+    while len(model.look().mirrors_of("default", "db")) == 1:
+        model.time_passes(1)
+    model.vault_is_away(70)
+    model.teardown()

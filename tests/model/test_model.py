@@ -241,6 +241,7 @@ class Model(Machine):
                 NAMES[service.name]
             ), (service, self.plan)
         self.nothing_but_references_was_ever_changed()
+        self.what_may_be_needed_is_there()
         self.idle_cycles_write_nothing()
         kept = [*self.swarm.secrets(), self.swarm.config(state_config_name("default"))]
         assert CANARY not in self.said.getvalue() + repr(kept) + repr(self.plan)  # I6
