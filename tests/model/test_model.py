@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import cast
 
+import pytest
 from hypothesis.stateful import invariant
 
 from bridge.decide.services.progress import progress_of
@@ -22,7 +23,7 @@ from bridge.model.waves import wave_of
 from bridge.model.world import World
 from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
-from tests.model.machine import CANARY, NAMES, Machine, frame, ids, secrets
+from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine, frame, ids, secrets
 from tests.model.runs import in_batches, run_batch, short_form
 from tests.support.fakes import POISON, Json
 
@@ -298,6 +299,50 @@ TestModel.settings = short_form(examples=16, steps=30)
 @in_batches
 def test_many_random_examples(batch: int) -> None:
     run_batch(Model, examples=1000, steps=40)
+
+
+# --- what few random examples may not come to ----------------------------------------------------
+
+
+@pytest.fixture
+def model() -> Model:
+    """A model at rest, with one service for each ``FailureAction``."""
+    made = Model()
+    made.begin(
+        actions=("rollback", "pause", "continue"),
+        replicas=(1, 1, 1),
+        in_flight=3,
+        everybody=False,
+        lags=False,
+        keep=1,
+    )
+    made.cycles_come_to_rest()
+    return made
+
+
+def test_an_update_whose_answer_is_lost_is_not_sent_again(model: Model) -> None:
+    """I13."""
+    for after in range(3):
+        model.rotate("db", "good")
+        model.one_cycle()
+        model.an_answer_is_lost(after, done=True)
+        model.cycles_come_to_rest()
+    model.teardown()
+
+
+def test_no_version_is_blamed_for_tasks_that_never_start(model: Model) -> None:
+    """Whether Swarm rolls the service back, pauses, or waits for a node."""
+    model.an_image_goes_missing("a")
+    model.cannot_be_started("b", image=True)
+    model.a_rotation_that_cannot_be_started("c", times=1)
+    model.time_passes(int(TIMEOUT))
+    model.nothing_is_blamed_that_never_started()
+    model.teardown()
+
+
+def test_what_an_operator_went_back_to_outlasts_its_services(model: Model) -> None:
+    model.all_deployed_again_after_a_rollback("db", replicas=1, same=True)
+    model.teardown()
 
 
 def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() -> None:
