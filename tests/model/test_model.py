@@ -165,10 +165,13 @@ class Model(Machine):
             back = any(m.secret == mirror.secret and mirror.order < m.order for m in left)
             if mirror.good or back or mirror.rolled(service_id):
                 continue
+            # This cycle may have replaced a record since, to roll that service to it again.
+            assert self.former
+            seen = self.former.swarm.mirror_by_id[mirror.id]
             for other in view.services:
                 if mirror.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     there = mirror.id in other.secret_ids and not mirror.open_record(other.id)
-                    rolled = mirror.rolled(other.id) or (other.id, mirror.id) in self.baked
+                    rolled = mirror.rolled(other.id) or seen.rolled(other.id)
                     assert there or rolled, (service_id, other.name, mirror)
 
     def a_version_is_removed(self, secret_id: str) -> None:
