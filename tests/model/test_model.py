@@ -25,7 +25,7 @@ from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
 from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine, frame, ids, secrets
 from tests.model.runs import in_batches, run_batch, short_form
-from tests.support.fakes import POISON, Json
+from tests.support.fakes import FIRST, LATE, POISON, Json
 
 _BLOCKED = (Reason.CANNOT_BE_SCHEDULED, Reason.IMAGE_MISSING, Reason.CANNOT_START)
 
@@ -365,4 +365,31 @@ def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() ->
     model.rotate("key", POISON)
     model.time_passes(10)
     model.deployed_again("b", replicas=1, away=0, same=True)
+    model.teardown()
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a known limit: it takes an operator's `retry`")
+def test_a_bad_version_that_outlasts_bake_gets_no_other_one_blamed() -> None:
+    """It becomes good, so each version of the other secret seems to be the only cause."""
+    model = Model()
+    model.begin(
+        everybody=True,
+        waves=(("b",),),
+        in_flight=3,
+        actions=("continue", "continue", "pause"),
+        keep=2,
+        lags=False,
+        replicas=(1, 1, 0),
+        verified=False,
+    )
+    model.somebody_is_quicker(after=3)
+    model.a_whole_rotation(kind=FIRST, path="db")
+    model.cannot_be_started(image=True, name="b")
+    model.edited(name="b", what="scale")
+    model.rotate(kind="good", path="db")
+    model.killed(after=2, done=False)
+    model.another_bridge_acts()
+    model.rotate(kind=LATE, path="key")
+    model.a_whole_rotation(kind=LATE, path="db")
+    model.an_image_goes_missing(name="b")
     model.teardown()
