@@ -209,6 +209,37 @@ def test_a_rollback_that_is_blocked_goes_no_further_back() -> None:
     assert (pair.service, pair.look().mirrors_of("default", "db")[-1].id) not in pair.swarm.started
 
 
+@pytest.mark.parametrize("name", ["db", "key"])
+def test_a_rollback_that_is_blocked_gets_no_update_until_its_tasks_start(name: str) -> None:
+    """A second task that waits in a slot may cost the one that runs there (ADR 16)."""
+    pair = Pair("pause")
+    pair.comes("db", "good")
+    pair.rests()
+    pair.swarm.unplaced.add("api")
+    pair.goes_back(1)
+    pair.seconds_pass(40)
+    waits_on = pair.look().services[0].index
+    pair.comes(name, "newer")
+    pair.seconds_pass(60)
+    assert pair.look().services[0].index == waits_on
+    assert sum(task.running for task in pair.look().tasks) == 2
+    pair.swarm.unplaced.clear()
+    assert {"db": "db_v3", "key": "key_v2"}[name] in pair.rests()[0]
+
+
+def test_a_blocked_roll_does_not_take_away_a_file_that_was_just_restored() -> None:
+    pair = Pair("pause")
+    pair.swarm.edit(
+        pair.service, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[])
+    )
+    pair.seconds_pass(4)
+    pair.swarm.unplaced.add("api")
+    pair.seconds_pass(5)
+    pair.comes("db", "good")
+    pair.seconds_pass(25)
+    assert "db_v1" in {ref.secret_name for ref in pair.look().services[0].references}
+
+
 def test_a_blocked_roll_without_a_way_back_does_not_keep_a_newer_version_away() -> None:
     """Its tasks start at last, and fail: only the newer one can help."""
     pair = Pair("pause")

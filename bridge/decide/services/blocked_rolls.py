@@ -175,15 +175,17 @@ def blocked(
     """Return the hold on a service whose roll was blocked, until it is tried again.
 
     Newer versions wait with it. A service whose present tasks do not start either waits for them:
-    the cause is still there.
+    the cause is still there. So does one that should have gone back, and had no way to.
 
     Args:
         latest: The latest note on a blocked roll of the service.
     """
     service = state.service
-    if latest is None or latest[1].again or want.back or latest[0].id in service.secret_ids:
+    if latest is None or latest[1].again or want.back:
         return None
     mirror, mark = latest
+    if mirror.id in service.secret_ids and not (mark.back and state.not_starting):
+        return None
     if state.not_starting:
         message = f"{mark.why}; it is tried again once {service.name} has its tasks"
         return Hold(secret=want.name, reason=mark.reason, message=message, service=service.name)

@@ -30,7 +30,8 @@ def before_blocked_roll(
     for had in (_running_on(service, swarm), ids_of(before or ())):  # 1
         if found := next((mirror for mirror in usable if mirror.id in had), None):
             return found
-    is_first = before == () and not any(mirror.rolled(service.id) for mirror in target.own)
+    had_file = any(m.rolled(service.id) or m.has_baked(service.id) for m in target.own)
+    is_first = before == () and not had_file
     if before or is_first or held.records[service.id].back:  # 2, 3
         return None
     return next(iter(usable), None)  # 4
