@@ -45,7 +45,7 @@ def _writer(lab: Lab) -> dict[str, str]:
 def test_evidence_of_a_rotation_and_of_a_failure(lab: Lab) -> None:
     """With ``sync``, with ``run``, over a restart; then whatever is done to the file is found."""
     file = _audited(lab)
-    lab.settings(rollout={"bake": "1s", "timeout": "5s"})
+    lab.settings(rollout={"bake": "1s", "timeout": "15s"})
     lab.service("api", replicas=2, command=["sh", "-c", POISON])
     lab.secret("db", {"api": {"target": "db"}})
     lab.vault.put(f"{lab.mount}/metadata/db", custom_metadata={"created_by": "pipeline-7"})

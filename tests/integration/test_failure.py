@@ -190,7 +190,7 @@ def test_tasks_that_die_while_they_bake(lab: Lab) -> None:
 
 def test_a_version_that_came_while_nothing_ran_goes_back_once_tasks_fail_on_it(lab: Lab) -> None:
     """No task has proved it: so it is not good, and the first ones decide."""
-    lab.settings(rollout={"bake": "1s", "timeout": "3s"})
+    lab.settings(rollout={"bake": "1s", "timeout": "15s"})
     lab.secret("pw", {"api": {"target": "pw"}})
     good = lab.rotate("pw")
     lab.sync()

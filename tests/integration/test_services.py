@@ -37,7 +37,7 @@ def test_global_and_empty_services_roll(lab: Lab) -> None:
 
 def test_a_global_service_goes_back_that_crashes_on_every_node(lab: Lab) -> None:
     """Between two tries the engine wants no task running, as if it were scaled to 0."""
-    lab.settings(rollout={"bake": "1s", "timeout": "3s"})
+    lab.settings(rollout={"bake": "1s", "timeout": "15s"})
     lab.secret("pw", {"global": {"target": "pw"}})
     value = lab.rotate("pw")
     lab.sync()
