@@ -435,6 +435,23 @@ def test_a_token_is_renewed_at_two_thirds_and_replaced_at_nine_tenths(
     vault.close()
 
 
+def test_a_token_whose_last_renewal_grants_little_is_replaced_two_seconds_before_its_end(
+    server: Answers, tmp_path: Path
+) -> None:
+    """Vault reports whole seconds, so a tenth of seven may be after its end."""
+    clock = Clock()
+    server.reply = lambda request: granted(7 if "renew" in request.path else 30)
+    vault = session(server, tmp_path, approle(tmp_path), clock)
+    vault.login()
+    clock.now += 20
+    vault.keep()
+    assert vault.pause == 5
+    clock.now += 5
+    vault.keep()
+    assert len(server.asked("/login")) == 2
+    vault.close()
+
+
 @pytest.mark.parametrize(
     "trouble", [Reply(503, {"errors": ["sealed"]}), Reply(403, {"errors": []})]
 )

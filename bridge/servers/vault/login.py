@@ -38,6 +38,12 @@ RENEW_AT = 2 / 3
 REPLACE_AT = 0.9
 """Parts of a token's duration after which it is renewed, and replaced if that did not help."""
 
+LEAST_MARGIN = 2.0
+"""Seconds before its end by which a token is replaced, however little its last renewal granted.
+
+Vault reports whole seconds, so the end may come one earlier; and the login takes time too.
+"""
+
 _NEVER = "0001-01-01T00:00:00Z"
 
 
@@ -58,6 +64,15 @@ class _Token:
     renewable: bool = False
     whole: float = 0.0
     role: str = ""
+
+    @property
+    def renew_at(self) -> float:
+        return self.sent + self.ttl * RENEW_AT
+
+    @property
+    def replace_at(self) -> float:
+        margin = min(LEAST_MARGIN, self.whole / 4)  # a fresh one is never due
+        return self.sent + min(self.ttl * REPLACE_AT, self.ttl - margin)
 
 
 def login_place(auth: Auth) -> str:
@@ -153,12 +168,12 @@ class Login:
             if self._credential.read() not in ((), self._used):
                 self._token = None  # an agent has put a fresh one there
                 return
-        elif token.ttl and now >= token.sent + token.ttl * REPLACE_AT:
+        elif token.ttl and now >= token.replace_at:
             if now >= self._next_try:
                 self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
                 self._replace()
             return
-        if token.renewable and now >= max(token.sent + token.ttl * RENEW_AT, self._next_try):
+        if token.renewable and now >= max(token.renew_at, self._next_try):
             self._renew(token, now)
 
     @property
@@ -169,8 +184,8 @@ class Login:
             return None
         if isinstance(self._auth, TokenFile) and not token.renewable:
             return None
-        part = RENEW_AT if token.renewable else REPLACE_AT
-        return max(0.0, max(token.sent + token.ttl * part, self._next_try) - self._clock())
+        due = token.renew_at if token.renewable else token.replace_at
+        return max(0.0, max(due, self._next_try) - self._clock())
 
     def is_dead(self, refused: str) -> bool:
         """Return, after a 403, whether the token is dead. If not, a policy is missing.
