@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -121,6 +122,21 @@ def _tasks(lab: Lab, version: int) -> list[Json]:
     return [t for t in tasks if name in _secrets(t)]
 
 
+def _given_up(lab: Lab) -> set[str]:
+    """Return the ids of the nodes that the swarm has ever declared down."""
+    events = lab.swarm.api.events(1, int(time.time()) + 1, {"type": "node"}, decode=True)
+    return {e["Actor"]["ID"] for e in events if e["Actor"]["Attributes"].get("state.new") == "down"}
+
+
+def _not_replaced_by_swarm(lab: Lab, version: int) -> list[Json]:
+    """List the tasks of a version, but for those that ended on a node which was declared down.
+
+    A new leader waits half a minute for each worker, which may try a dead manager for longer.
+    """
+    down, tasks = _given_up(lab), _tasks(lab, version)
+    return [t for t in tasks if t["DesiredState"] == "running" or t.get("NodeID") not in down]
+
+
 def _running(tasks: list[Json]) -> set[str]:
     """Return the ids of the tasks that shall run."""
     return {t["ID"] for t in tasks if t["DesiredState"] == "running"}
@@ -201,7 +217,7 @@ def test_the_leader_dies_in_the_middle_of_a_roll(
     assert nodes.leader() != leader
     _wait_good(lab, process, 2)
     assert _states(_tasks(lab, 2)) == ["running"] * 2
-    assert len(_tasks(lab, 2)) == 2
+    assert len(_not_replaced_by_swarm(lab, 2)) == 2
     assert _updates(lab, engine) == 1
 
     value = lab.rotate("db")
@@ -236,7 +252,7 @@ def test_the_quorum_is_lost_in_the_middle_of_a_roll_and_comes_back(
     process.wait_for("cycles_resumed")
     _wait_good(lab, process, 2)
     assert _states(_tasks(lab, 2)) == ["running"] * 2
-    assert len(_tasks(lab, 2)) == 2
+    assert len(_not_replaced_by_swarm(lab, 2)) == 2
     assert _updates(lab, engine) == 1
     _assert_well(process)
 
@@ -304,6 +320,7 @@ def test_a_worker_dies_and_comes_back_in_the_middle_of_a_roll(
     nodes.kill(worker)
     gate.open()
     eventually(lambda: nodes.node(worker)["Status"]["State"] == "down")
+    assert nodes.node(worker)["ID"] in _given_up(lab)
     nodes.start(worker)
     _wait_good(lab, process, 2)
     assert not process.lines("set_aside")
