@@ -163,11 +163,11 @@ class Model(Machine):
         for mirror in (view.mirror_by_id[i] for i in after - before if i in view.mirror_by_id):
             left = [view.mirror_by_id[i] for i in before if i in view.mirror_by_id]
             back = any(m.secret == mirror.secret and mirror.order < m.order for m in left)
-            if mirror.good or back or mirror.rolled(service_id):
-                continue
             # This cycle may have replaced a record since, to roll that service to it again.
             assert self.former
             seen = self.former.swarm.mirror_by_id[mirror.id]
+            if mirror.good or back or seen.rolled(service_id):
+                continue
             for other in view.services:
                 if mirror.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     there = mirror.id in other.secret_ids and not mirror.open_record(other.id)
