@@ -77,7 +77,8 @@ test-delivery: $(STAMP) ## Run the commands of the documents, the image and its 
 	$(PYTEST) -m "delivery and not acceptance"
 
 acceptance: $(STAMP) ## Run all tests in their long form
-	$(PYTEST) -m "acceptance or not acceptance" --timeout 1800
+	$(BIN)/python -m pytest -m alone
+	$(PYTEST) -m "not alone" --timeout 1800
 
 HASHICORP := .hashicorp/bin/vault
 $(HASHICORP):

@@ -30,6 +30,7 @@ LATE_POISON = [
 _ALL = list(
     itertools.product(("rollback", "pause", "continue"), (1, 3), ("start-first", "stop-first"))
 )
+_STORM = (pytest.mark.acceptance, pytest.mark.alone)  # 24 tasks crash again and again
 _FEW = [
     ("rollback", 1, "start-first"),
     ("pause", 2, "stop-first"),
@@ -64,10 +65,8 @@ def _deploy(lab: Lab, cases: list[tuple[str, int, str]], rollout: dict[str, Any]
     [
         (_FEW, {"max_in_flight": 3}),
         (_FEW[:2], {"max_in_flight": 3, "on_failure": "all"}),
-        pytest.param(_ALL, {"max_in_flight": 12}, marks=pytest.mark.acceptance),
-        pytest.param(
-            _ALL, {"max_in_flight": 12, "on_failure": "all"}, marks=pytest.mark.acceptance
-        ),
+        pytest.param(_ALL, {"max_in_flight": 12}, marks=_STORM),
+        pytest.param(_ALL, {"max_in_flight": 12, "on_failure": "all"}, marks=_STORM),
     ],
     ids=["few", "two-all", "twelve", "twelve-all"],
 )
