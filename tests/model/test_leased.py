@@ -309,3 +309,13 @@ def test_no_service_gets_a_credential_whose_custody_stays_provisional(model: Lea
         model.time_passes(1)
     model.vault_is_away(70)
     model.teardown()
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a known fault: suspects are not counted or ended")
+def test_few_generations_are_made_for_a_service_that_fails_on_all(model: LeasedModel) -> None:
+    """I11. Both of its secrets are rotated, so each generation that fails is only a suspect."""
+    model.rotate("mq", "", "first")
+    model.falls_ill("b")
+    model.rotate("db", "", "")
+    model.time_passes(180)
+    model.few_credentials_live_at_once()
