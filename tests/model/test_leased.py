@@ -311,11 +311,21 @@ def test_no_service_gets_a_credential_whose_custody_stays_provisional(model: Lea
     model.teardown()
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a known fault: suspects are not counted or ended")
 def test_few_generations_are_made_for_a_service_that_fails_on_all(model: LeasedModel) -> None:
     """I11. Both of its secrets are rotated, so each generation that fails is only a suspect."""
     model.rotate("mq", "", "first")
     model.falls_ill("b")
     model.rotate("db", "", "")
     model.time_passes(180)
+    model.few_credentials_live_at_once()
+    model.teardown()
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="a known fault: suspects live until one is good")
+def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedModel) -> None:
+    model.rotate("mq", "", "first")
+    model.falls_ill("b")
+    model.a_whole_rotation("db", "", "")
+    for _ in range(4):
+        model.a_whole_rotation("mq", "", "")
     model.few_credentials_live_at_once()

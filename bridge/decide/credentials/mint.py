@@ -7,7 +7,7 @@ from itertools import count
 
 from bridge.decide.credentials.due import asked_in_vault
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.credentials.usable import failed
+from bridge.decide.credentials.usable import failed, is_suspect
 from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
 from bridge.model.actions import MintGeneration
@@ -91,7 +91,7 @@ def _history(newest: Mirror | None, reason: Reason, known: Situation) -> dict[st
     """Return the labels that count failures and vanished leases from generation to generation."""
     if newest is None or newest.leased is None:
         return {}
-    labels = {TRIES: str(newest.leased.tries + 1)} if failed(newest) else {}
+    labels = {TRIES: str(newest.leased.tries + 1)} if failed(newest) or is_suspect(newest) else {}
     gone = recently_vanished(newest, known)
     gone += [timestamp(known.now)] if reason == Reason.LEASE_VANISHED else []
     return {**labels, VANISHED: ",".join(gone)} if gone else labels

@@ -16,7 +16,7 @@ from dataclasses import replace
 from bridge.decide.credentials.due import Due, asks_again, due_of
 from bridge.decide.credentials.mint import VANISHED_WITHIN, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.credentials.usable import failed, rolled_back
+from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
 from bridge.decide.situation import Situation
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.target import Target
@@ -97,7 +97,7 @@ def _after_newest(
     newest = found[0]
     asked = _asked_by(newest.mirror, known.swarm)
     # A suspect is tried alone once its service has gone back, where there is something to go to.
-    cornered = _is_suspect(newest.mirror) and all(g.mirror.asides for g in live)
+    cornered = is_suspect(newest.mirror) and all(g.mirror.asides for g in live)
     stopped = failed(newest.mirror) or cornered
     if stopped and not (asked or asks_again(target, newest.mirror, due, known.vault)):  # 3
         return _after_failure(newest, due, known, alone=all(g is newest for g in live))
@@ -136,10 +136,6 @@ def _lost(found: Sequence[Generation], live: Sequence[Generation]) -> Generation
         return newest
     gone = next((g for g in found if g.stage == Stage.VANISHED), None)
     return gone if all(g.mirror.asides for g in live) else None
-
-
-def _is_suspect(mirror: Mirror) -> bool:
-    return any(mark.by == By.SUSPECT for mark in mirror.asides.values())
 
 
 def _paused(found: Sequence[Generation], due: Due, known: Situation, *, dead: bool) -> Hold | None:

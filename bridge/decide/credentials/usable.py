@@ -103,6 +103,11 @@ def failed(mirror: Mirror) -> bool:
     return not mirror.good and any(mark.by in (By.FAILURE, By.SERVICE) for mark in marks)
 
 
+def is_suspect(mirror: Mirror) -> bool:
+    """Return whether a generation failed together with a version of another secret."""
+    return any(mark.by == By.SUSPECT for mark in mirror.asides.values())
+
+
 def rolled_back(mirror: Mirror) -> bool:
     """Return whether an operator has set a generation aside, for any service."""
     return any(mark.by == By.OPERATOR for mark in mirror.asides.values())
