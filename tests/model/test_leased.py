@@ -321,7 +321,6 @@ def test_few_generations_are_made_for_a_service_that_fails_on_all(model: LeasedM
     model.teardown()
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a known fault: suspects live until one is good")
 def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedModel) -> None:
     model.rotate("mq", "", "first")
     model.falls_ill("b")
@@ -329,3 +328,4 @@ def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedMo
     for _ in range(4):
         model.a_whole_rotation("mq", "", "")
     model.few_credentials_live_at_once()
+    model.teardown()

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from bridge.decide.credentials.need import Need, tending
 from bridge.decide.credentials.stage import Generation, Stage
-from bridge.decide.credentials.usable import failed, rolled_back
+from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
@@ -87,7 +87,7 @@ def _is_over(mirror: Mirror, alive: Iterable[Mirror], target: Target, swarm: Swa
        shall have a task: none needs a former one, and that may be so for ever.
     3. A version of a KV path may be tried again on an operator's request: it stays.
     4. It failed: a generation is never tried again (I11).
-    5. It was never used, and a newer one is alive.
+    5. A newer one is alive, and this one is no way back.
     """
     if mirror not in target.mirrors:
         return _is_replaced(target, swarm)
@@ -98,8 +98,17 @@ def _is_over(mirror: Mirror, alive: Iterable[Mirror], target: Target, swarm: Swa
         return False
     if failed(mirror):
         return True
-    tried = mirror.good or mirror.records or mirror.asides
-    return bool(newer) and not tried
+    return bool(newer) and not _is_way_back(mirror)
+
+
+def _is_way_back(mirror: Mirror) -> bool:
+    """Return whether services may return to a generation if a newer one fails.
+
+    Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
+    """
+    if mirror.good:
+        return True
+    return bool(mirror.records or mirror.asides) and not is_suspect(mirror)
 
 
 def _is_settled(mirror: Mirror, swarm: SwarmView) -> bool:
