@@ -368,9 +368,8 @@ def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() ->
     model.teardown()
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a known limit: it takes an operator's `retry`")
-def test_a_bad_version_that_outlasts_bake_gets_no_other_one_blamed() -> None:
-    """It becomes good, so each version of the other secret seems to be the only cause."""
+def test_services_recover_once_a_bad_version_that_outlasted_bake_is_replaced() -> None:
+    """It becomes good, so a version of the other secret must not seem to be the only cause."""
     model = Model()
     model.begin(
         everybody=True,

@@ -3,7 +3,8 @@
 1. Only a version that was never good can fail. On a good one the service is to blame.
 2. A service that was unhealthy before, or fails on the former version too, is itself to blame.
 3. Of two versions that had yet to prove themselves each is a suspect, and gets one more try alone:
-   they moved in one update, or one stays where Swarm's rollback leaves the service.
+   they moved in one update, or one stays where Swarm's rollback leaves the service. So is a version
+   that was to help a failing service, while the cure may be a waiting version of another secret.
 4. A template that somebody else changed in the middle of the roll leaves nobody to blame.
 5. Swarm's own rollback leaves no PreviousSpec. One that an operator ordered leaves it, so that
    tells them apart: an operator's rollback is an instruction, and blames nobody.
@@ -235,7 +236,7 @@ def _blame(
     """Return the state with marks on what failed, each with its share of the blame."""
     why = f"{failure}; the service was unhealthy before" if unhealthy else failure
     for want, mirror in moved:
-        by = By.SERVICE if unhealthy else _share_of(mirror, state, moved)  # cases 2, 3
+        by = By.SERVICE if unhealthy else _share_of(want, mirror, state, moved)  # cases 2, 3
         everywhere = known.rollout.all_go_back and by == By.FAILURE
         state = state.reported(want, State.DEGRADED, _REASONS[by], why)
         known_mark = mirror.asides.get("" if everywhere else state.service.id)
@@ -245,15 +246,31 @@ def _blame(
     return state
 
 
-def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirror]]) -> By:
+def _share_of(
+    want: Want, mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirror]]
+) -> By:
     """Return whether a version is the only one that may have failed; one tried alone is."""
     service_id = state.service.id
     mark = mirror.asides.get(service_id)
     if mark and mark.tried:
         return By.FAILURE
-    held = (want.held for want in state.wants.values() if want.held)
+    if _cure_may_wait(want, mirror, state):
+        return By.SUSPECT
+    held = (other.held for other in state.wants.values() if other.held)
     others = {other.id for _, other in moved} | {m.id for m in held if _is_doubtful(m, service_id)}
     return By.SUSPECT if others - {mirror.id} else By.FAILURE
+
+
+def _cure_may_wait(want: Want, mirror: Mirror, state: ServiceState) -> bool:
+    """Return whether a version replaced a way back that never baked, while another secret waits.
+
+    That secret may be the cause although its version is good: a value can fail after ``bake``.
+    """
+    service_id = state.service.id
+    record = mirror.open_record(service_id)
+    had = (m for m in want.target.mirrors if record and m.id in record.before_ids)
+    unwell = any(former.open_record(service_id) for former in had)
+    return unwell and any(other.swap for other in state.wants.values() if other is not want)
 
 
 def _is_doubtful(mirror: Mirror, service_id: str) -> bool:
