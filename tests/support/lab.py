@@ -87,12 +87,18 @@ class Lab:
         return self._said[0].getvalue()
 
     def last_lines(self) -> list[tuple[str, str]]:
-        """Return the end of each log that its bridges have written, with the file's name."""
-        return [
-            (log.name, "\n".join(log.read_text(errors="replace").splitlines()[-_LAST:]))
-            for log in self._logs
-            if log.exists()
-        ]
+        """Return, each with a title, the end of its bridges' logs and the state of its services."""
+        texts = {log.name: log.read_text(errors="replace") for log in self._logs if log.exists()}
+        texts["loops"] = self.said()
+        texts["commands"] = "".join(stream.getvalue() for stream in self._said[1:])
+        with suppress(OSError):  # the test may have stopped the engine
+            texts |= self.swarm.describe(self.prefix)
+        return [(title, self._end_of(text)) for title, text in texts.items() if text]
+
+    def _end_of(self, text: str) -> str:
+        for value in (*self.canaries, self.vault.token):
+            text = text.replace(value, "<a value>")
+        return "\n".join(text.splitlines()[-_LAST:])
 
     def close(self) -> None:
         """Take everything away, and look for every value of this test in all that was said.

@@ -67,6 +67,19 @@ _TRIES = 5
 """How often a command is run that prints nothing."""
 
 
+def _secrets_of(template: Json) -> list[str]:
+    return [secret["SecretName"] for secret in template["ContainerSpec"].get("Secrets") or ()]
+
+
+def _task_line(task: Json) -> str:
+    status = task["Status"]
+    return (
+        f"{task['CreatedAt']} {task['ID']} slot {task.get('Slot')} {_secrets_of(task['Spec'])}"
+        f" shall be {task['DesiredState']}, is {status['State']} since {status['Timestamp']}"
+        f" {status.get('Err', '')}"
+    )
+
+
 class Engine:
     """A Docker engine, ours or the user's, seen through its raw API.
 
@@ -238,10 +251,30 @@ class Engine:
         return {s["File"]["Name"]: s["SecretName"] for s in container.get("Secrets") or ()}
 
     def tasks(self, name: str) -> list[Json]:
-        """List the tasks of a service that should run and do."""
+        """List the tasks of a service that should run and do.
+
+        Equal ones in one slot count once. Where a task crashes while a ``start-first`` update
+        replaces it, the engine replaces it twice, and now and then keeps both (moby/swarmkit#2242).
+        """
         filters = json.dumps({"service": [name], "desired-state": ["running"]})
         tasks: list[Json] = self.call("GET", "/tasks", filters=filters)
-        return [task for task in tasks if task["Status"]["State"] == "running"]
+        running = {
+            (task.get("Slot") or task["NodeID"], json.dumps(task["Spec"])): task
+            for task in tasks
+            if task["Status"]["State"] == "running"
+        }
+        return list(running.values())
+
+    def describe(self, prefix: str) -> dict[str, str]:
+        """Return the tasks and the latest update of each service whose name begins so."""
+        tasks = sorted(self.call("GET", "/tasks"), key=lambda task: task["CreatedAt"])
+        found = {}
+        for service in self.call("GET", "/services", filters=json.dumps({"name": [prefix]})):
+            lines = [_task_line(task) for task in tasks if task["ServiceID"] == service["ID"]]
+            spec = service["Spec"]
+            lines.append(f"{_secrets_of(spec['TaskTemplate'])} {service.get('UpdateStatus')}")
+            found[spec["Name"]] = "\n".join(lines)
+        return found
 
     def short_of_tasks(self) -> set[str]:
         """Return the names of the services of which fewer tasks run than should."""
