@@ -25,9 +25,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bridge.decide.services.progress import MOVING
 from bridge.model.names import state_config_name
-from bridge.model.service import Service, Task
+from bridge.model.service import MOVING, Service, Task
 from bridge.model.swarm_view import SwarmView
 
 WHOLE = 60.0

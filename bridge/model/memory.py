@@ -21,6 +21,7 @@ class Watch:
 
     Attributes:
         wanted: Ids of the Docker secrets that its tasks should hold.
+        frame: Fingerprint of the rest of their template.
         good: Ids of the tasks that run with all of them.
         since: When exactly these tasks, and no other live ones, were first seen.
         best: Most good tasks seen at once.
@@ -32,6 +33,7 @@ class Watch:
     """
 
     wanted: frozenset[str]
+    frame: str = ""
     good: frozenset[str]
     since: float
     best: int

@@ -105,6 +105,15 @@ class UpdateState(StrEnum):
     ROLLBACK_COMPLETED = "rollback_completed"
 
 
+MOVING = frozenset((UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED))
+"""States of an update that ends by itself."""
+
+PAUSED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
+"""States of an update that failed, and in which the engine does nothing more."""
+
+UNFINISHED = MOVING | PAUSED
+
+
 @dataclass(frozen=True, kw_only=True)
 class Service:
     """One service of the swarm, with its Spec and the state of its latest update.

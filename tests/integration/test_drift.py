@@ -293,18 +293,28 @@ def test_somebody_breaks_a_service_while_it_rolls(lab: Lab) -> None:
     _mirrored(lab, "db")
     lab.service("api", replicas=1, **_has(lab, pw="db_v1"))
     lab.rotate("db")
+    api, swarm = lab.name("api"), lab.swarm
 
     def breaks(spec: Json) -> None:
-        spec["TaskTemplate"]["ContainerSpec"]["Command"] = ["false"]
+        spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["BROKEN=1"]
+        spec["UpdateConfig"]["Monitor"] = 3600 * 10**9  # the update lasts until its task fails
 
     with lab.loop() as loop:
         loop.step(vault=True)
         loop.step()
-        assert lab.swarm.references(lab.name("api")) == {"pw": lab.name("db_v2")}
-        lab.swarm.update_service(lab.name("api"), breaks)
+        assert swarm.references(api) == {"pw": lab.name("db_v2")}
+        swarm.update_service(api, breaks)
+        eventually(
+            lambda: ["Env" in t["Spec"]["ContainerSpec"] for t in swarm.tasks(api)] == [True]
+        )
         value = lab.rotate("db")
         loop.step(vault=True)
         assert [hold.reason for hold in loop.step().plan.holds] == ["ServiceBusy"]
+        # The task fails, and Swarm rolls back, between two looks of the bridge.
+        (broken,) = swarm.tasks(api)
+        swarm.api.kill(broken["Status"]["ContainerStatus"]["ContainerID"])
+        eventually(lambda: swarm.service(api)["UpdateStatus"]["State"] == "rollback_completed")
+        loop.step()
     lab.cli("sync")
     assert lab.swarm.read(lab.name("api"), "pw") == [value]
     assert not [label for label in _labels(lab, "db_v2") if "aside" in label]

@@ -9,13 +9,13 @@ from bridge.decide.services.blame import ROLLED_BACK
 from bridge.decide.services.blocked_rolls import latest_block
 from bridge.decide.services.gates import JustFound
 from bridge.decide.services.on_trial import one_at_a_time, waiting
-from bridge.decide.services.progress import MOVING, overdue_at
+from bridge.decide.services.progress import overdue_at
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.wants import Want
 from bridge.decide.situation import Situation
 from bridge.model.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import UpdateState
+from bridge.model.service import MOVING, UpdateState
 from bridge.model.window import opening_of
 
 NEARLY = 60.0

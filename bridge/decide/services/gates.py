@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.services.blocked_rolls import LatestBlock, blocked
-from bridge.decide.services.progress import MOVING, overdue_at
+from bridge.decide.services.progress import overdue_at
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.wants import Want
 from bridge.decide.situation import Situation
@@ -18,7 +18,7 @@ from bridge.model.conditions import Hold
 from bridge.model.memory import Memory
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason
-from bridge.model.service import Service, UpdateState
+from bridge.model.service import MOVING, Service, UpdateState
 from bridge.model.set_aside import FAILURES, By
 from bridge.model.timestamps import moment, timestamp
 from bridge.model.window import opening_of

@@ -11,7 +11,7 @@ from dataclasses import replace
 from bridge.decide.services.blame import judge_rollback_paused, judge_rollbacks, report_set_aside
 from bridge.decide.services.changed import changed_last
 from bridge.decide.services.observed import Observed, observe
-from bridge.decide.services.progress import MOVING, Progress, is_coming_back, overdue_at
+from bridge.decide.services.progress import Progress, is_coming_back, overdue_at
 from bridge.decide.services.rolling import begin_trial, judge_roll, with_trial
 from bridge.decide.services.state import ServiceState, notice_of, service_condition
 from bridge.decide.services.wants import Want
@@ -20,7 +20,7 @@ from bridge.decide.versions.failing import fails_after_all
 from bridge.model.conditions import Hold, ServiceCondition
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service, UpdateState
+from bridge.model.service import MOVING, Service, UpdateState
 
 JUST = 3.0
 """Seconds for which a sent update is taken to be under way, whatever the engine reports of it."""

@@ -13,16 +13,8 @@ from dataclasses import dataclass, replace
 from bridge.decide.services.task_errors import latest_error
 from bridge.model.desired import Rollout
 from bridge.model.memory import Memory, Watch
-from bridge.model.service import Service, Task, UpdateState
+from bridge.model.service import MOVING, UNFINISHED, Service, Task, UpdateState
 from bridge.model.swarm_view import SwarmView
-
-MOVING = frozenset((UpdateState.UPDATING, UpdateState.ROLLBACK_STARTED))
-"""States of an update that ends by itself."""
-
-PAUSED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
-"""States of an update that failed, and in which the engine does nothing more."""
-
-UNFINISHED = MOVING | PAUSED
 
 LONGEST_START = 5.0
 """Seconds for which a task that cannot be started is called ``starting`` at most."""
@@ -260,12 +252,17 @@ LONGEST_GAP = 10.0
 
 
 def watched(service: Service, progress: Progress, before: Watch | None, now: float) -> Watch:
-    """Return the watch as of now, from the one before and what is seen."""
+    """Return the watch as of now, from the one before and what is seen.
+
+    It begins again with other secrets, and with another template: where somebody's faulty update
+    was rolled back, what its tasks did says nothing of the secrets.
+    """
     best = len(progress.good)
     lost = progress.lost | (before.lost if before else frozenset())
-    if before is None or before.wanted != progress.wanted:
+    if before is None or (before.wanted, before.frame) != (progress.wanted, service.frame):
         return Watch(
             wanted=progress.wanted,
+            frame=service.frame,
             good=progress.good,
             since=now,
             best=best,
@@ -284,6 +281,7 @@ def watched(service: Service, progress: Progress, before: Watch | None, now: flo
     stuck, idle = _waited(progress, before, gap)
     return Watch(
         wanted=progress.wanted,
+        frame=service.frame,
         good=progress.good,
         since=before.since if steady else now,
         best=max(before.best, best),

@@ -16,7 +16,7 @@ from bridge.decide.services.blocked_rolls import block
 from bridge.decide.services.hung import is_excused, wake_of
 from bridge.decide.services.observed import Observed
 from bridge.decide.services.own import refused_login
-from bridge.decide.services.progress import UNFINISHED, end_looked_for_at, failure_of, timeout_at
+from bridge.decide.services.progress import end_looked_for_at, failure_of, timeout_at
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import hindrance_of
 from bridge.decide.services.wants import Want
@@ -26,7 +26,7 @@ from bridge.model.blocked import Blocked
 from bridge.model.labels import BLOCKED, ROLL
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
+from bridge.model.service import UNFINISHED, Service
 from bridge.model.set_aside import By, aside_label
 from bridge.model.timestamps import timestamp
 

@@ -10,7 +10,6 @@ from bridge.decide.services.blocked_rolls import tried_again
 from bridge.decide.services.earlier_waves import hold_later_waves, waves_for
 from bridge.decide.services.limits import hold_what_is_too_much
 from bridge.decide.services.own import LastTurn, last_turn
-from bridge.decide.services.progress import PAUSED
 from bridge.decide.services.repaired import is_repair
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.wants import Want
@@ -21,6 +20,7 @@ from bridge.model.labels import ROLL
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason, State
 from bridge.model.roll_record import RollRecord
+from bridge.model.service import PAUSED
 from bridge.model.set_aside import By, SetAside, aside_label
 from bridge.model.timestamps import timestamp
 from bridge.model.waves import wave_of

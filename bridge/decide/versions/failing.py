@@ -7,6 +7,7 @@ version stays valid for that.
 2. It lacks a task that failed, and none runs in its place.
 3. What ended with its node, or could not be started, tells nothing of the version. Nor is a task
    missed that no node takes: another version would not be placed either.
+4. What failed before the latest update may be repaired by it, but not before that has finished.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bridge.model.mirror import Mirror
-from bridge.model.service import LATELY, Service, Task
+from bridge.model.service import LATELY, UNFINISHED, Service, Task
 from bridge.model.swarm_view import SwarmView
 from bridge.model.timestamps import moment
 
@@ -24,7 +25,8 @@ def fails_after_all(service: Service, mirror: Mirror, swarm: SwarmView, now: flo
     record = mirror.records.get(service.id)
     if record is None or not record.done or service.reruns or not service.desired_tasks:
         return False
-    since = max(moment(record.done), service.update_started)
+    repaired = 0.0 if service.update in UNFINISHED else service.update_started  # 4
+    since = max(moment(record.done), repaired)
     slots: dict[tuple[int, str], list[Task]] = {}
     for task in swarm.tasks_by_service.get(service.id, ()):
         if mirror.id in task.secret_ids and not task.lost:

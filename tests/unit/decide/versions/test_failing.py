@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,7 +12,7 @@ from bridge.model.labels import GOOD, ROLL
 from bridge.model.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.roll_record import RollRecord
-from bridge.model.service import START_FAILED, Task
+from bridge.model.service import START_FAILED, Service, Task, UpdateState
 from bridge.model.timestamps import timestamp
 from bridge.model.wishes import Do, Wish
 from tests.support.builders import (
@@ -51,11 +52,11 @@ def now(**more: Any) -> Task:
     return task_of(API, "db_v2", slot=1, seen=NOW - 4, **more)
 
 
-def plan_for(*tasks: Task, **more: Any) -> Plan:
+def plan_for(*tasks: Task, api: Service = API, **more: Any) -> Plan:
     """Plan where ``web`` has just baked too."""
     new = generation_secret(2, good=False, labels=DONE)
     of_web = task_of(WEB, "db_v2", slot=1)
-    world = leased_world([generation_secret(1), new], [API, WEB], tasks=[of_web, *tasks], **more)
+    world = leased_world([generation_secret(1), new], [api, WEB], tasks=[of_web, *tasks], **more)
     return plan_of(desired_of(secrets=[leased("api", "web")]), world)
 
 
@@ -108,6 +109,12 @@ def test_the_way_back_stays_while_a_service_fails(tasks: list[Task]) -> None:
 )
 def test_nobody_waits_for_a_service_that_may_be_well_on_it(tasks: list[Task]) -> None:
     assert is_good(plan_for(*tasks))
+
+
+@pytest.mark.parametrize("update", UpdateState)
+def test_an_update_repairs_nothing_before_it_has_finished(update: UpdateState) -> None:
+    api = replace(API, update=update, update_started=NOW - 10)
+    assert is_good(plan_for(ended(60), ended(20), now(), api=api)) == update.endswith("completed")
 
 
 def test_a_service_that_fails_keeps_no_newer_version_away() -> None:
