@@ -100,7 +100,7 @@ def _after_newest(
     cornered = is_suspect(newest.mirror) and all(g.mirror.asides for g in live)
     stopped = failed(newest.mirror) or cornered
     if stopped and not (asked or asks_again(target, newest.mirror, due, known.vault)):  # 3
-        return _after_failure(newest, due, known, alone=all(g is newest for g in live))
+        return _after_failure(newest, due, known, alone=_is_alone(newest, live))
     lost = _lost(found, live)
     if lost or not live or (cornered and asked):  # 4
         return _after_loss(target, lost, newest.mirror, known, asked=asked, in_turn=in_turn)
@@ -123,6 +123,11 @@ def _after_loss(
     if lost is None or lost.stage != Stage.VANISHED or asked:
         return Reason.ROTATION_ASKED, "the one before is not used any more"
     return _after_vanishing(target, lost, newest, known, in_turn=in_turn)
+
+
+def _is_alone(newest: Generation, live: Iterable[Generation]) -> bool:
+    """Return whether services have no other credential to go to: a former suspect is none."""
+    return all(other is newest or is_suspect(other.mirror) for other in live)
 
 
 def _lost(found: Sequence[Generation], live: Sequence[Generation]) -> Generation | None:

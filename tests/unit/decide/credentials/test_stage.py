@@ -278,6 +278,12 @@ def test_services_that_are_ill_anyhow_are_not_left_to_the_end_of_what_they_use()
         assert minted(plan_for(secrets, "db_v1", views)) == due
 
 
+def test_tries_go_on_where_only_suspects_are_left() -> None:
+    labels = {TRIES: "3", **aside(By.SUSPECT, "id-api", ago=1e5)}
+    secrets = [generation_secret(number, good=False, labels=labels) for number in (3, 4)]
+    assert minted(plan_for(secrets, "db_v4")) == (5, Reason.NEW_GENERATION)
+
+
 def test_a_suspect_waits_for_its_trial_while_there_is_a_way_back() -> None:
     labels = aside(By.SUSPECT, "id-api", ago=1e5)
     secrets = [generation_secret(1), generation_secret(2, good=False, labels=labels)]
