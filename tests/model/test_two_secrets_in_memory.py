@@ -62,9 +62,14 @@ class Pair(Bench):
         """Write a version to Vault."""
         self.vault.write(name, value)
 
+    @property
+    def operator(self) -> Operator:
+        """The commands of an operator."""
+        return Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
+
     def goes_back(self, to: int) -> None:
         """Let an operator roll ``db`` back."""
-        Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock).rollback("db", to, "")
+        self.operator.rollback("db", to, "")
 
     def scales(self, count: int) -> None:
         """Let somebody scale the service."""
@@ -225,6 +230,47 @@ def test_a_rollback_that_is_blocked_gets_no_update_until_its_tasks_start(name: s
     assert sum(task.running for task in pair.look().tasks) == 2
     pair.swarm.unplaced.clear()
     assert {"db": "db_v3", "key": "key_v2"}[name] in pair.rests()[0]
+
+
+def test_resume_ends_a_rollback_that_no_node_takes() -> None:
+    pair = Pair("pause")
+    pair.comes("db", "good")
+    pair.rests()
+    running = {task.id for task in pair.look().tasks if task.running}
+    pair.swarm.unplaced.add("api")
+    pair.goes_back(1)
+    pair.seconds_pass(40)
+    pair.operator.resume("db", "")
+    assert pair.rests() == (["db_v2", "key_v1"], [])
+    assert {task.id for task in pair.look().tasks if task.running} == running
+
+
+def test_a_newer_version_is_tried_where_nodes_refuse_the_tasks_of_a_rollback() -> None:
+    """The older version itself may be why they do not start."""
+    pair = Pair("pause")
+    pair.comes("db", "good")
+    pair.rests()
+    pair.swarm.imageless.add("api")
+    pair.goes_back(1)
+    pair.seconds_pass(40)
+    pair.comes("db", "newer")
+    pair.seconds_pass(20)
+    assert pair.look().mirrors_of("default", "db")[0].block_for(pair.service)
+
+
+@pytest.mark.parametrize(("paused", "tries"), [(False, 2), (True, 1)])
+def test_a_version_gets_a_second_try_only_if_a_cure_can_come(paused: bool, tries: int) -> None:
+    pair = Pair("pause")
+    sent: list[Json] = []
+    pair.swarm.seen_update = lambda _id, _before, after: sent.append(after)
+    if paused:
+        pair.operator.pause("key", "")
+    pair.comes("db", POISON)
+    pair.seconds_pass(11)  # the way back has converged, and bakes
+    pair.comes("key", "newer")
+    pair.comes("db", POISON)
+    assert pair.rests()[1] == ["db_v2", "db_v3"]
+    assert sum("db_v3" in repr(spec) for spec in sent) == tries
 
 
 def test_a_blocked_roll_does_not_take_away_a_file_that_was_just_restored() -> None:

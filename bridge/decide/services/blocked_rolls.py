@@ -15,13 +15,14 @@ from dataclasses import replace
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import Hindrance, reason_of
 from bridge.decide.services.wants import Want
+from bridge.decide.services.way_back import running_on
 from bridge.decide.situation import Situation
 from bridge.model.actions import Annotate
 from bridge.model.blocked import Blocked
 from bridge.model.conditions import Hold
 from bridge.model.labels import BLOCKED, ROLL
 from bridge.model.mirror import Mirror
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
 from bridge.model.service import Service
 from bridge.model.timestamps import moment, timestamp
 
@@ -175,7 +176,7 @@ def blocked(
     """Return the hold on a service whose roll was blocked, until it is tried again.
 
     Newer versions wait with it. A service whose present tasks do not start either waits for them:
-    the cause is still there. So does one that should have gone back, and had no way to.
+    the cause is still there. So does one that no node takes, and that had no way back.
 
     Args:
         latest: The latest note on a blocked roll of the service.
@@ -184,7 +185,7 @@ def blocked(
     if latest is None or latest[1].again or want.back:
         return None
     mirror, mark = latest
-    if mirror.id in service.secret_ids and not (mark.back and state.not_starting):
+    if mirror.id in service.secret_ids and not _would_queue(state, want, mark, known):
         return None
     if state.not_starting:
         message = f"{mark.why}; it is tried again once {service.name} has its tasks"
@@ -199,6 +200,17 @@ def blocked(
         service=service.name,
         until=until,
     )
+
+
+def _would_queue(state: ServiceState, want: Want, mark: Blocked, known: Situation) -> bool:
+    """Return whether a second task would wait in a slot, which may cost the one that runs (ADR 16).
+
+    1. A task that a node refuses does not wait, and another version may let the next one start.
+    2. The version that the tasks run on needs no new ones.
+    """
+    waits = mark.back and state.not_starting and mark.reason == Reason.CANNOT_BE_SCHEDULED  # 1
+    returns = want.mirror and want.mirror.id in running_on(state.service, known.swarm)  # 2
+    return waits and not returns
 
 
 def _next_try(
