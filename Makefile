@@ -1,6 +1,8 @@
 # All commands for developers. They first create the virtual environment, from the locked versions.
 
-PYTHON ?= python3
+# The system's Python where it will do: the tests of systemd need its version, and distributions build it
+# with optimisations that pyenv leaves out.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed

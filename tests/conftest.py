@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import tempfile
 from collections.abc import Callable, Generator, Iterator
@@ -29,6 +30,8 @@ _TESTS = Path(__file__).parent
 settings.register_profile("noisy machines", deadline=None)
 settings.load_profile("noisy machines")
 
+# With the default of 700, a fifth of the time to collect the tests goes into looking for garbage.
+gc.set_threshold(20_000)
 
 _LONGEST_FIRST = ("docs", "model", "integration", "cli", "contract", "bench", "page", "unit")
 
@@ -48,6 +51,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         return _LONGEST_FIRST.index(folder) if folder in _LONGEST_FIRST else -1
 
     items.sort(key=place)
+    gc.freeze()  # modules and tests stay to the end
 
 
 @pytest.hookimpl(wrapper=True)

@@ -153,7 +153,7 @@ def test_an_image_that_is_not_there_is_no_failure_of_the_version(lab: Lab) -> No
 
 def test_a_rotation_goes_on_by_itself_once_a_node_takes_tasks_again(lab: Lab) -> None:
     """Whatever Swarm made of the update when the only node was drained in the middle of it."""
-    lab.settings(rollout={"bake": "500ms", "timeout": "100s", "max_in_flight": 2})
+    lab.settings(rollout={"bake": "500ms", "timeout": "30s", "max_in_flight": 2})
     names = {"a": "start-first", "b": "stop-first"}
     lab.secret("pw", {name: {"target": "pw"} for name in names})
     lab.secret("key", {name: {"target": "key"} for name in names})

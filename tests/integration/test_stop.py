@@ -128,6 +128,7 @@ def test_in_a_request_to_an_engine_that_hangs(
     place = "/services" if what else ""
     engine.hook = _hang(place, open_again)
     seen = len(engine.exchanges)
+    lab.rotate("db")  # an idle bridge lists the services only once a minute
     eventually(lambda: any(place in e.path for e in engine.exchanges[seen:]))
     process.process.send_signal(signal.SIGTERM)
     assert process.wait(15) == 0
