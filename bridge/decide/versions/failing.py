@@ -23,10 +23,19 @@ from bridge.model.timestamps import moment
 def fails_after_all(service: Service, mirror: Mirror, swarm: SwarmView, now: float) -> bool:
     """Return whether a service whose roll to a version is done fails on it since then."""
     record = mirror.records.get(service.id)
-    if record is None or not record.done or service.reruns or not service.desired_tasks:
+    if record is None or not record.done:
         return False
-    repaired = 0.0 if service.update in UNFINISHED else service.update_started  # 4
-    since = max(moment(record.done), repaired)
+    return _fails_since(moment(record.done), service, mirror, swarm, now)
+
+
+def _fails_since(
+    since: float, service: Service, mirror: Mirror, swarm: SwarmView, now: float
+) -> bool:
+    """Return whether a service fails on a version, by the tasks that ended after some time."""
+    if service.reruns or not service.desired_tasks:
+        return False
+    if service.update not in UNFINISHED:  # 4
+        since = max(since, service.update_started)
     slots: dict[tuple[int, str], list[Task]] = {}
     for task in swarm.tasks_by_service.get(service.id, ()):
         if mirror.id in task.secret_ids and not task.lost:
@@ -48,10 +57,17 @@ def _fails(tasks: Iterable[Task], since: float, now: float, *, lacks: bool) -> b
 def is_stuck(mirror: Mirror, former: Iterable[Mirror], swarm: SwarmView, now: float) -> bool:
     """Return whether nothing but services that fail on a version keeps it from being good.
 
+    A service that was deployed with it has no roll that could fail, so all its tasks count.
+
     Args:
         former: The older versions. While something has one, or may go back to it, others move.
     """
     if any(other.id in swarm.used_ids or other.id in swarm.back_ids for other in former):
         return False
     users = swarm.services_by_secret.get(mirror.id, ())
-    return any(fails_after_all(service, mirror, swarm, now) for service in users)
+    return any(
+        fails_after_all(service, mirror, swarm, now)
+        if service.id in mirror.records
+        else _fails_since(0.0, service, mirror, swarm, now)
+        for service in users
+    )

@@ -126,3 +126,15 @@ def test_a_service_that_fails_keeps_no_newer_version_away() -> None:
     secrets = [secret_of(1), secret_of(2, labels=DONE), secret_of(3)]
     world = world_of(document(3), secrets, [API, WEB], [task_of(WEB, "db_v2"), *crashes])
     assert rolls(plan_of(desired_of("api", "web"), world)) == ["api"]
+
+
+@pytest.mark.parametrize("fails", [True, False])
+def test_a_credential_is_replaced_that_a_service_was_deployed_with_and_fails_on(
+    fails: bool,
+) -> None:
+    secrets = [generation_secret(1), generation_secret(2, good=False)]
+    tasks = [ended(60), ended(20), now()] if fails else [now()]
+    wish = Wish(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
+    world = leased_world(secrets, [API], tasks=tasks, wishes={"db": wish})
+    plan = plan_of(desired_of(secrets=[leased("api")]), world)
+    assert bool(actions_of(plan, MintGeneration)) == fails
