@@ -29,6 +29,9 @@ OVER = ("shutdown", "failed")
 LONG_PEACE = 90.0
 """Seconds in which a rotation is through, if nobody meddles."""
 
+ONE_ROLL = 10
+"""Seconds from a new generation to the last task that gets it."""
+
 
 _P = ParamSpec("_P")
 
@@ -247,14 +250,25 @@ class LeasedModel(LeasedMachine):
         self.vault.write("key", "plain")
 
     def nobody_is_left_on_what_is_over(self) -> None:
-        """Whatever has ended the credential of a task, by now it has another, or is told why."""
+        """Whatever has ended the credential of a task, by now it has another, or is told why.
+
+        A wait that was reported may have just ended: then the roll that follows has its time.
+        """
+        for _ in range(ONE_ROLL):
+            if self.left_unreported() and self.plan and not self.plan.finished:
+                self.seconds_pass(1)
+        assert not self.left_unreported(), self.plan
+
+    def left_unreported(self) -> list[Mirror]:
+        """Return the generations that have ended under running tasks, with no hold that says so."""
         assert self.plan
-        told = {hold.secret for hold in self.plan.holds}
-        for mirror in self.look().mirrors:
-            if mirror.leased and mirror.id in self.held_by_running_tasks():
-                lease = self.leases.history[mirror.leased.lease]
-                good = self.leases.valid(lease.username) or mirror.secret in told
-                assert good, (mirror, self.plan)
+        told, held = {hold.secret for hold in self.plan.holds}, self.held_by_running_tasks()
+        return [
+            mirror
+            for mirror in self.look().mirrors
+            if mirror.leased and mirror.id in held and mirror.secret not in told
+            if not self.leases.valid(self.leases.history[mirror.leased.lease].username)
+        ]
 
     def idle_cycles_write_nothing(self) -> None:
         """I5: with and without what a process remembers; leases are renewed all the same."""
