@@ -392,3 +392,22 @@ def test_services_recover_once_a_bad_version_that_outlasted_bake_is_replaced() -
     model.a_whole_rotation(kind=LATE, path="db")
     model.an_image_goes_missing(name="b")
     model.teardown()
+
+
+def test_a_version_is_tried_again_once_another_secret_has_cured_the_service() -> None:
+    """The service was deployed with a bad ``key``, so it was unhealthy before each roll."""
+    model = Model()
+    model.begin(
+        actions=("rollback", "rollback", "pause"),
+        replicas=(0, 1, 3),
+        in_flight=3,
+        everybody=False,
+        lags=False,
+        keep=1,
+        waves=(("b",),),
+    )
+    model.a_whole_rotation("key", FIRST)
+    model.deployed_again("b", replicas=1, away=0, same=True)
+    model.a_node_is_drained("n3")
+    model.a_rotation_that_cannot_be_started("b", times=2)
+    model.teardown()

@@ -237,7 +237,9 @@ def _blame(
     """Return the state with marks on what failed, each with its share of the blame."""
     why = f"{failure}; the service was unhealthy before" if unhealthy else failure
     for want, mirror in moved:
-        by = By.SERVICE if unhealthy else _share_of(want, mirror, state, moved, known)  # cases 2, 3
+        by = By.SERVICE if unhealthy else _share_of(mirror, state, moved)  # cases 2, 3
+        if _cure_may_wait(want, mirror, state, known):  # case 3
+            by = By.SUSPECT
         everywhere = known.rollout.all_go_back and by == By.FAILURE
         state = state.reported(want, State.DEGRADED, _REASONS[by], why)
         known_mark = mirror.asides.get("" if everywhere else state.service.id)
@@ -247,34 +249,28 @@ def _blame(
     return state
 
 
-def _share_of(
-    want: Want,
-    mirror: Mirror,
-    state: ServiceState,
-    moved: list[tuple[Want, Mirror]],
-    known: Situation,
-) -> By:
+def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirror]]) -> By:
     """Return whether a version is the only one that may have failed; one tried alone is."""
     service_id = state.service.id
     mark = mirror.asides.get(service_id)
     if mark and mark.tried:
         return By.FAILURE
-    if _cure_may_wait(want, mirror, state, known):
-        return By.SUSPECT
-    held = (other.held for other in state.wants.values() if other.held)
+    held = (want.held for want in state.wants.values() if want.held)
     others = {other.id for _, other in moved} | {m.id for m in held if _is_doubtful(m, service_id)}
     return By.SUSPECT if others - {mirror.id} else By.FAILURE
 
 
 def _cure_may_wait(want: Want, mirror: Mirror, state: ServiceState, known: Situation) -> bool:
-    """Return whether a version replaced a way back that never baked, while another secret waits.
+    """Return whether a version replaced one that never baked, while another secret waits.
 
     That secret may be the cause although its version is good: a value can fail after ``bake``.
+    A version that was tried alone gets no further try (I11).
     """
     service_id = state.service.id
-    record = mirror.open_record(service_id)
-    had = (m for m in want.target.mirrors if record and m.id in record.before_ids)
-    unwell = any(former.open_record(service_id) for former in had)
+    mark = mirror.asides.get(service_id)
+    if mark and (mark.tried or mark.by != By.SUSPECT):
+        return False
+    unwell = any(m.open_record(service_id) for m in want.target.mirrors if m.order < mirror.order)
     waiting = (other for other in state.wants.values() if other.swap and other is not want)
     return unwell and any(not pause_of(known.swarm.pauses, other.name) for other in waiting)
 
