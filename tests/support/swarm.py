@@ -317,8 +317,13 @@ class Engine:
         api = self.beside(task).api
         printed = ""
         for _ in range(_TRIES):
-            started = api.exec_create(container, list(command))
-            printed = api.exec_start(started["Id"]).decode()
+            try:
+                started = api.exec_create(container, list(command))
+                printed = api.exec_start(started["Id"]).decode()
+            except docker.errors.APIError as error:
+                if error.status_code not in (404, 409):
+                    raise
+                return f"the task has ended since it was listed: {error.explanation}"
             if printed:
                 break
         return printed
