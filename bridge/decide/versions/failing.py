@@ -57,7 +57,8 @@ def _fails(tasks: Iterable[Task], since: float, now: float, *, lacks: bool) -> b
 def is_stuck(mirror: Mirror, former: Iterable[Mirror], swarm: SwarmView, now: float) -> bool:
     """Return whether nothing but services that fail on a version keeps it from being good.
 
-    A service that was deployed with it has no roll that could fail, so all its tasks count.
+    A service that was deployed with it has no roll that could fail, so all its tasks count. Not
+    with static roles: their next generation takes the former one's user, the way back (I4).
 
     Args:
         former: The older versions. While something has one, or may go back to it, others move.
@@ -68,6 +69,6 @@ def is_stuck(mirror: Mirror, former: Iterable[Mirror], swarm: SwarmView, now: fl
     return any(
         fails_after_all(service, mirror, swarm, now)
         if service.id in mirror.records
-        else _fails_since(0.0, service, mirror, swarm, now)
+        else mirror.identity.source.has_lease and _fails_since(0.0, service, mirror, swarm, now)
         for service in users
     )

@@ -34,6 +34,7 @@ from bridge.model.world import World
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
+from tests.unit.decide.versions.test_failing import API, ended
 
 PAIR = StaticRoles("", "database", ("a", "b"))
 ALONE = StaticRoles("", "database", ("a",))
@@ -105,6 +106,13 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
     (action,) = actions_of(planned(asked), MintGeneration)
     assert (action.role, action.rotate) == ("b", True)
     assert action.why == "an operator asked for it: it leaked"
+
+
+def test_the_good_password_stays_where_a_service_was_deployed_with_a_bad_one() -> None:
+    secrets = password(1, "a", 3 * DAY), password(2, "b", 2 * DAY, good=False)
+    seen = world({"a": 3 * DAY, "b": 2 * DAY}, *secrets, on="db_v2", tasks=[ended(60), ended(20)])
+    seen = replace(seen, swarm=replace(seen.swarm, services=(API,)))
+    assert mints(planned(seen, configured(rotate_every=DAY))) == []
 
 
 def test_it_is_rotated_well_before_vault_does_so_by_itself() -> None:
