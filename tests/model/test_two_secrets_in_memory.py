@@ -273,6 +273,23 @@ def test_a_version_gets_a_second_try_only_if_a_cure_can_come(paused: bool, tries
     assert sum("db_v3" in repr(spec) for spec in sent) == tries
 
 
+def test_a_service_that_fails_by_itself_keeps_no_suspect_from_others() -> None:
+    """I8: it is never healthy enough for the second try."""
+    pair = Pair("pause")
+    pair.swarm.deploy("web", 2, "pause")
+    db, key = pair.desired.secrets
+    db = replace(db, services=(*db.services, ServiceMapping("web", (FileFields("db"),))))
+    pair.desired = replace(pair.desired, secrets=(db, key))
+    pair.rests()
+    pair.swarm.sick.add("api")
+    pair.comes("db", "newer")
+    pair.seconds_pass(60)
+    pair.comes("db", "newest")
+    pair.comes("key", "newer")
+    pair.seconds_pass(80)
+    assert [ref.secret_name for ref in pair.look().service_by_name["web"].references] == ["db_v3"]
+
+
 def test_a_blocked_roll_does_not_take_away_a_file_that_was_just_restored() -> None:
     pair = Pair("pause")
     pair.swarm.edit(

@@ -180,17 +180,27 @@ def failed_elsewhere(
 def _suspected(service: Service, want: Want, mirror: Mirror, known: Situation) -> Hold | None:
     """Return the hold for a version that is yet to be tried alone on another service.
 
-    Not if that service does not get the secret any more: nobody would try it.
+    Not if that service does not get the secret any more, or fails by itself: nobody would try it.
     """
     by_id, own = known.swarm.service_by_id, {m.id for m in want.target.own}
     mapped = {mapping.service for mapping in want.target.secret.services}
     suspects = (place for place, mark in mirror.asides.items() if mark.by == By.SUSPECT)
+    suspects = (place for place in suspects if not _fails_by_itself(place, want))
     others = (by_id[place] for place in suspects if place in by_id and place != service.id)
     other = next((s.name for s in others if s.name in mapped or own & s.secret_ids), None)
     if other is None:
         return None
     message = f"{mirror.docker_name} is first tried alone on {other}, which failed on it"
     return replace(_hold(service, want, Reason.TRIED_ALONE, message), waits=True)
+
+
+def _fails_by_itself(service_id: str, want: Want) -> bool:
+    """Return whether a service was itself to blame, and has yet to recover on a good version."""
+    mirrors = want.target.mirrors
+    marks = ((mirror, mirror.asides.get(service_id)) for mirror in mirrors)
+    acquitted = [mirror for mirror, mark in marks if mark and mark.by == By.SERVICE]
+    back = (mirror for mirror in mirrors if mirror.good and mirror.open_record(service_id))
+    return any(good.order < newer.order for good in back for newer in acquitted)
 
 
 def outside_windows(service: Service, want: Want, known: Situation) -> Hold | None:
