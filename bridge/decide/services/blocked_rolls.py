@@ -15,7 +15,6 @@ from dataclasses import replace
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import Hindrance, reason_of
 from bridge.decide.services.wants import Want
-from bridge.decide.services.way_back import running_on
 from bridge.decide.situation import Situation
 from bridge.model.actions import Annotate
 from bridge.model.blocked import Blocked
@@ -206,10 +205,11 @@ def _would_queue(state: ServiceState, want: Want, mark: Blocked, known: Situatio
     """Return whether a second task would wait in a slot, which may cost the one that runs (ADR 16).
 
     1. A task that a node refuses does not wait, and another version may let the next one start.
-    2. The version that the tasks run on needs no new ones.
+    2. The version that all tasks run on needs no new ones.
     """
     waits = mark.back and state.not_starting and mark.reason == Reason.CANNOT_BE_SCHEDULED  # 1
-    returns = want.mirror and want.mirror.id in running_on(state.service, known.swarm)  # 2
+    running = [t for t in known.swarm.tasks_by_service.get(state.service.id, ()) if t.running]
+    returns = want.mirror and running and all(want.mirror.id in t.secret_ids for t in running)  # 2
     return waits and not returns
 
 

@@ -27,7 +27,7 @@ def before_blocked_roll(
     """
     usable = _usable_below(held, service, target)
     before = restored(service, target, None, held)
-    for had in (running_on(service, swarm), ids_of(before or ())):  # 1
+    for had in (_running_on(service, swarm), ids_of(before or ())):  # 1
         if found := next((mirror for mirror in usable if mirror.id in had), None):
             return found
     had_file = any(m.rolled(service.id) or m.has_baked(service.id) for m in target.own)
@@ -44,8 +44,7 @@ def _usable_below(held: Mirror, service: Service, target: Target) -> list[Mirror
     return sorted(usable, key=lambda mirror: not mirror.is_sound_for(service.id))
 
 
-def running_on(service: Service, swarm: SwarmView) -> set[str]:
-    """Return the ids of the Docker secrets that the running tasks of a service hold."""
+def _running_on(service: Service, swarm: SwarmView) -> set[str]:
     tasks = swarm.tasks_by_service.get(service.id, ())
     return {secret_id for task in tasks if task.running for secret_id in task.secret_ids}
 
