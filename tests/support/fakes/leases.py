@@ -62,7 +62,7 @@ class Lease(_Life):
     Attributes:
         over: Whether it is being revoked, which waits for the database.
         by: Who ended it, or what: ``bridge``, ``people``, ``its time``, ``its custody``.
-        longest: What its role let it live at most when it was issued or renewed last.
+        longest: The lowest ``max_ttl`` of its role since it was issued or renewed last.
     """
 
     id: str = ""
@@ -231,6 +231,9 @@ class FakeLeases:
     def set_role(self, name: str, default_ttl: float, max_ttl: float) -> None:
         """Make or change a role; leases meet it with their next renewal."""
         self._roles[name] = RoleDocument(min(default_ttl, max_ttl), max_ttl)
+        for lease in self.leases.values():
+            if lease.role == name:
+                lease.longest = min(lease.longest, max_ttl)
 
     def drop_role(self, name: str) -> None:
         """Remove a role."""
