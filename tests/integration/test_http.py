@@ -22,6 +22,8 @@ def test_it_is_ready_while_rotations_go_on(lab: Lab) -> None:
     bridge = lab.start()
     scrapes.wait_for("/readyz", 200, '"role": "leads"')
     assert scrapes.get("/livez")[1].startswith("leads; last cycle ")
+    bridge.wait_for("state", state="Synced")
+    scrapes.wait_for("/status.json", 200, '"UpToDate"')  # nothing changes between the next two
     shown, printed = scrapes.json("/status.json"), lab.json("status")
     assert shown["secrets"] == printed["secrets"]
     assert shown.keys() == printed.keys()

@@ -256,7 +256,8 @@ def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirro
     if mark and mark.tried:
         return By.FAILURE
     held = (want.held for want in state.wants.values() if want.held)
-    others = {other.id for _, other in moved} | {m.id for m in held if _is_doubtful(m, service_id)}
+    others = {other.id for _, other in moved}
+    others |= {other.id for other in held if _is_doubtful(other, service_id, mirror)}
     return By.SUSPECT if others - {mirror.id} else By.FAILURE
 
 
@@ -275,14 +276,17 @@ def _cure_may_wait(want: Want, mirror: Mirror, state: ServiceState, known: Situa
     return unwell and any(not pause_of(known.swarm.pauses, other.name) for other in waiting)
 
 
-def _is_doubtful(mirror: Mirror, service_id: str) -> bool:
+def _is_doubtful(mirror: Mirror, service_id: str, failed: Mirror) -> bool:
     """Return whether a version that a service is on has yet to prove itself there, or failed.
 
     One that a service goes back to may have been good, and its credential may be over since. One
-    that came by a stack deploy has no record, and has proved nothing until it is good.
+    that came by a stack deploy has no record, and has proved nothing until it is good. But if it
+    is of the secret that ``failed``, the tasks that failed did not have it.
     """
     record = mirror.open_record(service_id)
     unproven = not (mirror.good or mirror.rolled(service_id))
+    if record is None and mirror.secret == failed.secret:
+        unproven = False
     return unproven or bool(record and record.back) or service_id in mirror.asides
 
 

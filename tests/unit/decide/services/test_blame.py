@@ -240,6 +240,14 @@ def test_a_service_that_fails_on_the_former_version_too_is_to_blame_itself() -> 
     assert "db_v1 too" in mark.why
 
 
+def test_the_version_that_a_service_was_deployed_with_shares_no_blame_with_the_next() -> None:
+    back = UpdateState.ROLLBACK_COMPLETED
+    service = paused("api", "db_v1", update=back, previous=None, update_started=NOW - 5)
+    secrets = [secret_of(1), secret_of(2, labels=rolled("api", "db_v1"))]
+    plan = plan_of(desired_of("api"), world_of(document(2), secrets, [service]))
+    assert marks(plan)[("db_v2", ".id-api")].by == By.FAILURE
+
+
 def test_a_template_that_somebody_changed_in_the_middle_leaves_nobody_to_blame() -> None:
     service = paused("api", "db_v2", frame="another")
     world = one(service, rolled("api", "db_v1", frame="as it was"))
