@@ -79,6 +79,23 @@ class Pair(Bench):
 
         self.swarm.edit(self.service, change)
 
+    def loses_its_files(self) -> None:
+        """Let a stack deploy remove all references of the service."""
+        self.swarm.edit(
+            self.service, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[])
+        )
+
+    def shares_db(self, service: str, replicas: int, action: str) -> None:
+        """Deploy another service, and map ``db`` to it too."""
+        self.swarm.deploy(service, replicas, action)
+        db, key = self.desired.secrets
+        db = replace(db, services=(*db.services, ServiceMapping(service, (FileFields("db"),))))
+        self.desired = replace(self.desired, secrets=(db, key))
+
+    def id_of(self, docker_name: str) -> str:
+        """Return the id of a Docker secret."""
+        return self.look().secret_by_lower_name[docker_name].id
+
     def syncs(self) -> None:
         """Run cycles as ``sync`` does, with a memory of its own: until a plan is finished."""
         self.memory = Memory()
@@ -94,6 +111,14 @@ class Pair(Bench):
         marks = ((m.docker_name, mark.by) for m in view.mirrors for mark in m.asides.values())
         blamed = {name for name, by in marks if by != By.OPERATOR}
         return sorted(ref.secret_name for ref in view.services[0].references), sorted(blamed)
+
+
+def rotated(action: str) -> Pair:
+    """Return a pair that is at rest on the second version of ``db``."""
+    pair = Pair(action)
+    pair.comes("db", "good")
+    pair.rests()
+    return pair
 
 
 ACTIONS = pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
@@ -125,11 +150,8 @@ def test_a_version_that_comes_while_the_service_goes_back_is_not_blamed(action: 
 @ACTIONS
 def test_there_is_a_way_on_from_a_good_version_that_works_no_more(action: str) -> None:
     """Its credential is over, and nothing older is left. What comes next gets the service going."""
-    pair = Pair(action)
-    pair.comes("db", "good")
-    pair.rests()
-    (first,) = (raw["ID"] for raw in pair.swarm.secrets() if raw["Spec"]["Name"] == "db_v1")
-    pair.swarm.spoil(first, POISON)
+    pair = rotated(action)
+    pair.swarm.spoil(pair.id_of("db_v1"), POISON)
     pair.goes_back(1)
     assert pair.rests()[0] == ["db_v2", "key_v1"]
     assert pair.plan
@@ -148,28 +170,25 @@ def test_there_is_a_way_on_from_a_good_version_that_works_no_more(action: str) -
 @pytest.mark.parametrize("ill", [False, True], ids=["the version fails", "the service is ill"])
 def test_where_a_rollback_fails_a_service_keeps_what_it_had(action: str, ill: bool) -> None:
     """Also where another service has yet to prove that, and there is an older version."""
-    pair = Pair(action)
-    pair.comes("db", "good")
-    pair.rests()
+    pair = rotated(action)
     pair.swarm.unplaced.add("other")
-    pair.swarm.deploy("other", 1, action)
-    db, key = pair.desired.secrets
-    services = (*db.services, ServiceMapping("other", (FileFields("db"),)))
-    pair.desired = replace(pair.desired, secrets=(replace(db, services=services), key))
+    pair.shares_db("other", 1, action)
     pair.comes("db", "good")
     pair.seconds_pass(100, rest=8)
-    ids = {raw["Spec"]["Name"]: raw["ID"] for raw in pair.swarm.secrets()}
     if ill:
         pair.swarm.sick.add("api")
     else:
-        pair.swarm.spoil(ids["db_v2"], POISON)
+        pair.swarm.spoil(pair.id_of("db_v2"), POISON)
     pair.swarm.started.clear()
     pair.goes_back(2)
     pair.seconds_pass(50)
     pair.swarm.sick.clear()
     pair.seconds_pass(50)
-    assert (pair.service, ids["db_v1"]) not in pair.swarm.started
-    assert pair.look().service_by_name["api"].secret_ids == {ids["db_v3"], ids["key_v1"]}
+    assert (pair.service, pair.id_of("db_v1")) not in pair.swarm.started
+    assert pair.look().service_by_name["api"].secret_ids == {
+        pair.id_of("db_v3"),
+        pair.id_of("key_v1"),
+    }
 
 
 @pytest.mark.parametrize("action", ["pause", "continue"])
@@ -179,22 +198,19 @@ def test_where_a_rollback_fails_a_service_does_not_return_to_what_never_worked(a
     for _ in range(3):
         pair.comes("db", POISON)
         pair.cycle()
-    ids = {raw["Spec"]["Name"]: raw["ID"] for raw in pair.swarm.secrets()}
-    while ids["db_v3"] not in pair.look().services[0].secret_ids:
+    while pair.id_of("db_v3") not in pair.look().services[0].secret_ids:
         pair.seconds_pass(1)
     pair.goes_back(2)
     assert pair.rests() == (["db_v1", "key_v1"], ["db_v2", "db_v4"])
 
 
 def test_what_has_baked_is_known_while_a_service_is_rolled_to_it_again() -> None:
-    pair = Pair("pause")
-    pair.comes("db", "good")
-    pair.rests()
+    pair = rotated("pause")
     pair.goes_back(1)
     pair.rests()
-    Operator(cast("Swarm", pair.swarm), pair.desired, clock=pair.clock).resume("db", "")
+    pair.operator.resume("db", "")
     pair.seconds_pass(6)
-    pair.swarm.spoil(pair.look().mirrors_of("default", "db")[-1].id, POISON)
+    pair.swarm.spoil(pair.id_of("db_v1"), POISON)
     pair.goes_back(1)
     assert pair.rests() == (["db_v2", "key_v1"], ["db_v1"])
 
@@ -211,15 +227,13 @@ def test_a_rollback_that_is_blocked_goes_no_further_back() -> None:
     pair.seconds_pass(30)
     pair.swarm.unplaced.clear()
     assert pair.rests() == (["db_v2", "key_v1"], [])
-    assert (pair.service, pair.look().mirrors_of("default", "db")[-1].id) not in pair.swarm.started
+    assert (pair.service, pair.id_of("db_v1")) not in pair.swarm.started
 
 
 @pytest.mark.parametrize("name", ["db", "key"])
 def test_a_rollback_that_is_blocked_gets_no_update_until_its_tasks_start(name: str) -> None:
     """A second task that waits in a slot may cost the one that runs there (ADR 16)."""
-    pair = Pair("pause")
-    pair.comes("db", "good")
-    pair.rests()
+    pair = rotated("pause")
     pair.swarm.unplaced.add("api")
     pair.goes_back(1)
     pair.seconds_pass(40)
@@ -233,9 +247,7 @@ def test_a_rollback_that_is_blocked_gets_no_update_until_its_tasks_start(name: s
 
 
 def test_resume_ends_a_rollback_that_no_node_takes() -> None:
-    pair = Pair("pause")
-    pair.comes("db", "good")
-    pair.rests()
+    pair = rotated("pause")
     running = {task.id for task in pair.look().tasks if task.running}
     pair.swarm.unplaced.add("api")
     pair.goes_back(1)
@@ -247,9 +259,7 @@ def test_resume_ends_a_rollback_that_no_node_takes() -> None:
 
 def test_a_newer_version_is_tried_where_nodes_refuse_the_tasks_of_a_rollback() -> None:
     """The older version itself may be why they do not start."""
-    pair = Pair("pause")
-    pair.comes("db", "good")
-    pair.rests()
+    pair = rotated("pause")
     pair.swarm.imageless.add("api")
     pair.goes_back(1)
     pair.seconds_pass(40)
@@ -276,10 +286,7 @@ def test_a_version_gets_a_second_try_only_if_a_cure_can_come(paused: bool, tries
 def test_a_service_that_fails_by_itself_keeps_no_suspect_from_others() -> None:
     """I8: it is never healthy enough for the second try."""
     pair = Pair("pause")
-    pair.swarm.deploy("web", 2, "pause")
-    db, key = pair.desired.secrets
-    db = replace(db, services=(*db.services, ServiceMapping("web", (FileFields("db"),))))
-    pair.desired = replace(pair.desired, secrets=(db, key))
+    pair.shares_db("web", 2, "pause")
     pair.rests()
     pair.swarm.sick.add("api")
     pair.comes("db", "newer")
@@ -292,9 +299,7 @@ def test_a_service_that_fails_by_itself_keeps_no_suspect_from_others() -> None:
 
 def test_a_blocked_roll_does_not_take_away_a_file_that_was_just_restored() -> None:
     pair = Pair("pause")
-    pair.swarm.edit(
-        pair.service, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[])
-    )
+    pair.loses_its_files()
     pair.seconds_pass(4)
     pair.swarm.unplaced.add("api")
     pair.seconds_pass(5)
@@ -305,10 +310,8 @@ def test_a_blocked_roll_does_not_take_away_a_file_that_was_just_restored() -> No
 
 def test_a_blocked_roll_without_a_way_back_does_not_keep_a_newer_version_away() -> None:
     """Its tasks start at last, and fail: only the newer one can help."""
-    pair = Pair("pause")
-    pair.comes("db", "good")
-    pair.rests()
-    pair.swarm.spoil(pair.look().mirrors_of("default", "db")[-1].id, POISON)
+    pair = rotated("pause")
+    pair.swarm.spoil(pair.id_of("db_v1"), POISON)
     pair.swarm.unplaced.add("api")
     pair.goes_back(1)
     pair.seconds_pass(30)
@@ -323,9 +326,7 @@ def test_a_bad_version_takes_no_other_file_away(action: str, bad: str) -> None:
     """A stack deploy has removed both files, which come back with one update."""
     pair = Pair(action)
     pair.comes("db", bad)
-    pair.swarm.edit(
-        pair.service, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[])
-    )
+    pair.loses_its_files()
     assert pair.rests() == (["db_v1", "key_v1"], ["db_v2"])
 
 
@@ -335,8 +336,7 @@ def test_a_service_that_is_scaled_up_has_time_until_its_database_is_there() -> N
     pair.scales(0)
     pair.comes("db", "good")
     pair.rests()
-    first = next(raw["ID"] for raw in pair.swarm.secrets() if raw["Spec"]["Name"] == "db_v1")
-    pair.swarm.spoil(first, POISON)
+    pair.swarm.spoil(pair.id_of("db_v1"), POISON)
     pair.swarm.sick.add("api")
     pair.scales(2)
     pair.seconds_pass(20)
@@ -365,7 +365,7 @@ def test_a_version_fails_also_while_another_secret_that_should_go_back_is_paused
     pair.seconds_pass(2)
     pair.goes_back(1)
     pair.clock.now += 1  # the later command counts
-    Operator(cast("Swarm", pair.swarm), pair.desired, clock=pair.clock).pause("db", "")
+    pair.operator.pause("db", "")
     pair.seconds_pass(30)
     pair.comes("key", POISON)
     assert pair.rests() == (["db_v2", "key_v1"], ["key_v2"])
