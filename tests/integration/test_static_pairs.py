@@ -171,3 +171,26 @@ def test_a_role_that_vault_rotates_by_itself_is_rolled_at_once_with_an_alarm(
     assert (minted["reason"], minted["level"]) == ("LeaseVanished", "warning")
     assert leased.can_login(leased.credential())
     assert _roles(leased)[2] == "a"
+
+
+@pytest.mark.acceptance
+def test_after_a_rollback_the_role_that_was_left_is_rotated(lab: Lab, make: Make) -> None:
+    """It is that of the newest generation, which is still alive."""
+    leased, name = make(), lab.name("db")
+    leased.first()
+    load = leased.load(replicas=1, pause=0.25)
+    lab.sync()
+    lab.settings(rollout={"bake": "1h", "timeout": "2h"})  # so the first password stays valid
+    baking = lab.start()
+    lab.cli("rotate", name)
+    eventually(lambda: leased.refers_to() == 2)
+    lab.cli("rollback", name, "--to", "1")
+    eventually(lambda: leased.refers_to() == 1)
+    baking.stop()
+    lab.settings(rollout={"bake": "1s", "timeout": "60s"})
+    bridge = lab.start()
+    lab.cli("rotate", name)
+    leased.settle_on(3)
+    assert _roles(leased)[3] == "b"
+    assert load.refusals() == []
+    assert {line["reason"] for line in bridge.lines("held")} <= {"SetAside"}

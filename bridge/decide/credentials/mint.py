@@ -42,7 +42,7 @@ def mint(
     last = max((m.identity.version for m in target.own), default=0)
     taken = known.swarm.secret_by_lower_name
     version = next(n for n in count(last + 1) if f"{secret.name}_v{n}".lower() not in taken)
-    in_use = (g.mirror.leased for g in found if g.live and not failed(g.mirror))
+    in_use = (g.mirror.leased for g in found if g.live and not _is_left(g.mirror, known))
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
         next(in_use, newest.leased if newest else None),
@@ -64,6 +64,12 @@ def mint(
         precheck=secret.precheck,
         untried=bool(found) and not any(_lasts(generation, known) for generation in found),
     )
+
+
+def _is_left(mirror: Mirror, known: Situation) -> bool:
+    """Return whether a generation failed, or is set aside and all services have gone back."""
+    unused = mirror.id not in known.swarm.services_by_secret
+    return failed(mirror) or (bool(mirror.asides) and unused)
 
 
 def _asked(

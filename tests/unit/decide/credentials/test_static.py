@@ -27,6 +27,7 @@ from bridge.model.leased import StaticDocument, StaticRole
 from bridge.model.memory import Memory
 from bridge.model.plan import Plan
 from bridge.model.reasons import Reason
+from bridge.model.set_aside import By, SetAside, aside_label
 from bridge.model.timestamps import timestamp
 from bridge.model.vault_view import KvDocument, KvVersion, Unreadable
 from bridge.model.wishes import Do, Wish
@@ -106,6 +107,17 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
     (action,) = actions_of(planned(asked), MintGeneration)
     assert (action.role, action.rotate) == ("b", True)
     assert action.why == "an operator asked for it: it leaked"
+
+
+@pytest.mark.parametrize(("on", "role"), [("db_v1", "b"), ("db_v2", "a")])
+@pytest.mark.parametrize("by", [By.OPERATOR, By.SUSPECT])
+def test_the_idle_role_is_next_where_the_newest_is_set_aside(by: By, on: str, role: str) -> None:
+    newest = password(2, "b", 100.0, good=False)
+    mark = {aside_label(): SetAside(by, timestamp(NOW - 50), "").write()}
+    secrets = password(1, "a", DAY), replace(newest, labels={**newest.labels, **mark})
+    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=2)}
+    seen = world({"a": DAY, "b": 100.0}, *secrets, on=on, wishes=wishes)
+    assert mints(planned(seen)) == [(role, True, Reason.ROTATION_ASKED)]
 
 
 def test_the_good_password_stays_where_a_service_was_deployed_with_a_bad_one() -> None:
