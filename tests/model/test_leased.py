@@ -291,22 +291,27 @@ def test_many_random_examples(batch: int) -> None:
 # --- what few random examples may not come to ----------------------------------------------------
 
 
-@pytest.fixture
-def model() -> LeasedModel:
-    """A model at rest, with tasks on each node."""
+def at_rest(actions: list[str], *, longest: float = 1e5) -> LeasedModel:
+    """Return a model at rest, with tasks on each node."""
     made = LeasedModel()
     made.begin(
-        actions=["rollback", "pause"],
+        actions=actions,
         replicas=[3, 3],
         in_flight=2,
         everybody=False,
         lags=False,
         default=60.0,
-        longest=1e5,
+        longest=longest,
         every=None,
         verified=False,
     )
     return made
+
+
+@pytest.fixture
+def model() -> LeasedModel:
+    """A model whose leases have no hard end in sight."""
+    return at_rest(["rollback", "pause"])
 
 
 def test_a_credential_lives_on_for_a_task_on_a_node_that_is_down(model: LeasedModel) -> None:
@@ -342,4 +347,14 @@ def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedMo
     for _ in range(4):
         model.a_whole_rotation("mq", "", "")
     model.few_credentials_live_at_once()
+    model.teardown()
+
+
+def test_a_service_that_crashes_does_not_keep_others_rolling_until_a_hard_end() -> None:
+    """I11. Swarm rolls it back to the credential that expires, so tries go on after the third."""
+    model = at_rest(["rollback", "rollback"], longest=300.0)
+    model.falls_ill("a")
+    model.time_passes(300)
+    tries = model.look().mirrors_of("default", "db")[0].identity.version - 1
+    assert 3 < tries <= 7
     model.teardown()

@@ -33,6 +33,9 @@ from bridge.model.wishes import Do, pause_of, way_to_resume
 MOST_TRIES = 3
 """Generations that may fail one after the other."""
 
+LAST_TRIES = 4
+"""Further tries at most while the credential in use is about to expire."""
+
 MOST_DOUBLED = 4
 """How often the pause between such tries doubles at most."""
 
@@ -221,7 +224,7 @@ def _after_failure(
 
     1. Services that are well on it are not left to its end, however often others failed.
     2. After ``MOST_TRIES`` an operator decides; where no other credential is left, tries go on.
-    3. The pause doubles with each failure, but does not reach beyond the end of what is in use.
+    3. Otherwise the next one follows after a pause.
     """
     newest, rollout, now = found.mirror, known.rollout, known.now
     name, tries = newest.secret, newest.leased.tries if newest.leased else 1
@@ -236,9 +239,7 @@ def _after_failure(
         )
         return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message)
     since = max(known.memory.since(newest.id, moment(mark.at), now) for mark in marks)
-    until = since + rollout.timeout * 2.0 ** min(tries - 1, MOST_DOUBLED)
-    if due.forced_at is not None:
-        until = min(until, max(since, due.forced_at))
+    until = _next_try(since, tries, due, rollout.timeout)
     if now < until:
         message = (
             f"{newest.docker_name} failed ({marks[0].why}); the next generation is made at"
@@ -246,6 +247,20 @@ def _after_failure(
         )
         return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
     return Reason.NEW_GENERATION, f"{newest.docker_name} failed, and this is try {tries + 1}"
+
+
+def _next_try(since: float, tries: int, due: Due, timeout: float) -> float:
+    """Return when the pause after a failure ends.
+
+    1. It doubles with each failure.
+    2. It is cut short where the credential in use is about to expire.
+    3. Tries beyond ``MOST_TRIES`` are spread over that time: each rolls the healthy services too.
+    """
+    until = since + timeout * 2.0 ** min(tries - 1, MOST_DOUBLED)  # 1
+    if due.forced_at is None or due.ends_at is None:
+        return until
+    shortest = (due.ends_at - due.forced_at) / LAST_TRIES if tries >= MOST_TRIES else 0.0  # 3
+    return min(until, max(since + shortest, due.forced_at))  # 2
 
 
 def _must_go_on(marks: Iterable[SetAside], due: Due, now: float) -> bool:
