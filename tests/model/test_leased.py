@@ -358,3 +358,13 @@ def test_a_service_that_crashes_does_not_keep_others_rolling_until_a_hard_end() 
     tries = model.look().mirrors_of("default", "db")[0].identity.version - 1
     assert 3 < tries <= 7
     model.teardown()
+
+
+def test_generations_that_an_operator_rolled_back_do_not_pile_up(model: LeasedModel) -> None:
+    for _ in range(4):
+        model.rotate("db", "", "")
+        model.time_passes(4)
+        model.operator.rollback("db", 1, "")
+        model.time_passes(30)
+    model.few_credentials_live_at_once()
+    model.teardown()

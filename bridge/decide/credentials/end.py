@@ -98,16 +98,19 @@ def _is_over(mirror: Mirror, alive: Iterable[Mirror], target: Target, swarm: Swa
         return False
     if failed(mirror):
         return True
-    return bool(newer) and not _is_way_back(mirror)
+    return bool(newer) and not _is_way_back(mirror, newer)
 
 
-def _is_way_back(mirror: Mirror) -> bool:
+def _is_way_back(mirror: Mirror, newer: Iterable[Mirror]) -> bool:
     """Return whether services may return to a generation if a newer one fails.
 
     Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
+    Nor to one that an operator rolled back before it was good, once another has been made instead.
     """
     if mirror.good:
         return True
+    if rolled_back(mirror) and not all(rolled_back(other) for other in newer):
+        return False
     return bool(mirror.records or mirror.asides) and not is_suspect(mirror)
 
 
