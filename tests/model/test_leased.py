@@ -22,7 +22,7 @@ from bridge.model.timestamps import instant
 from tests.model.leased import LEASED, OVERLAP_MAX, PROVISIONAL, SERVICES, LeasedMachine
 from tests.model.machine import ids, secrets
 from tests.model.runs import in_batches, run_batch, short_form
-from tests.support.fakes import Json
+from tests.support.fakes import POISON, Json
 from tests.support.fakes.leases import VALID_AFTER, Lease
 
 OVER = ("shutdown", "failed")
@@ -180,13 +180,15 @@ class LeasedModel(LeasedMachine):
 
     @invariant()
     def few_credentials_live_at_once(self) -> None:
+        """Four, and one that an operator rolled back: I4 keeps it until a newer one is good."""
         for name in LEASED:
             named = [
                 m
                 for m in self.look().mirrors_of("default", name)
                 if m.leased and m.leased.lease in self.leases.leases
             ]
-            assert len(named) <= 4, named
+            marks = (mark.by for m in named for mark in m.asides.values())
+            assert len(named) <= 4 + (By.OPERATOR in marks), named
 
     # --- how it ends -----------------------------------------------------------------------------
 
@@ -361,10 +363,35 @@ def test_a_service_that_crashes_does_not_keep_others_rolling_until_a_hard_end() 
 
 
 def test_generations_that_an_operator_rolled_back_do_not_pile_up(model: LeasedModel) -> None:
-    for _ in range(4):
+    for _ in range(5):
         model.rotate("db", "", "")
         model.time_passes(4)
         model.operator.rollback("db", 1, "")
         model.time_passes(30)
     model.few_credentials_live_at_once()
+    model.teardown()
+
+
+def test_what_was_rolled_back_outlasts_a_successor_that_fails(model: LeasedModel) -> None:
+    """I4: it may be the last credential that works, and ``resume`` leads to it."""
+    model.rotate("db", "", "")
+    model.time_passes(4)
+    model.operator.rollback("db", 1, "")
+    model.time_passes(30)
+    left = model.look().mirrors_of("default", "db")[0].leased
+    model.rotate("db", POISON, "")
+    model.time_passes(15)
+    assert left
+    assert left.lease in model.leases.leases
+    model.teardown()
+
+
+def test_a_service_that_recovers_just_before_a_hard_end_gets_a_credential() -> None:
+    model = at_rest(["rollback", "rollback"], longest=300.0)
+    model.falls_ill("a")
+    model.time_passes(284)
+    model.swarm.sick.clear()
+    model.time_passes(ONE_ROLL)
+    view = model.look()
+    assert view.mirrors_of("default", "db")[0].id in view.service_by_name["a"].secret_ids
     model.teardown()

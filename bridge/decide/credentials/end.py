@@ -105,11 +105,11 @@ def _is_way_back(mirror: Mirror, newer: Iterable[Mirror]) -> bool:
     """Return whether services may return to a generation if a newer one fails.
 
     Not to one that was never used, nor to a suspect: only the newest generation gets a second try.
-    Nor to one that an operator rolled back before it was good, once another has been made instead.
+    Of those that an operator rolled back before they were good, ``resume`` leads to the newest.
     """
     if mirror.good:
         return True
-    if rolled_back(mirror) and not all(rolled_back(other) for other in newer):
+    if rolled_back(mirror) and any(rolled_back(other) for other in newer):
         return False
     return bool(mirror.records or mirror.asides) and not is_suspect(mirror)
 

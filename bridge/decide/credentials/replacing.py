@@ -33,8 +33,11 @@ from bridge.model.wishes import Do, pause_of, way_to_resume
 MOST_TRIES = 3
 """Generations that may fail one after the other."""
 
-LAST_TRIES = 4
-"""Further tries at most while the credential in use is about to expire."""
+SPACING = 1 / 4
+"""Part of the time between ``forced_at`` and a hard end that passes between further tries."""
+
+LAST_TRY = 1 / 16
+"""Part of that time that is left at the last one."""
 
 MOST_DOUBLED = 4
 """How often the pause between such tries doubles at most."""
@@ -255,12 +258,16 @@ def _next_try(since: float, tries: int, due: Due, timeout: float) -> float:
     1. It doubles with each failure.
     2. It is cut short where the credential in use is about to expire.
     3. Tries beyond ``MOST_TRIES`` are spread over that time: each rolls the healthy services too.
+    4. One comes just before the end, for a service that has recovered by then.
     """
     until = since + timeout * 2.0 ** min(tries - 1, MOST_DOUBLED)  # 1
     if due.forced_at is None or due.ends_at is None:
         return until
-    shortest = (due.ends_at - due.forced_at) / LAST_TRIES if tries >= MOST_TRIES else 0.0  # 3
-    return min(until, max(since + shortest, due.forced_at))  # 2
+    span = due.ends_at - due.forced_at
+    shortest = span * SPACING if tries >= MOST_TRIES else 0.0  # 3
+    until = min(until, max(since + shortest, due.forced_at))  # 2
+    last = due.ends_at - span * LAST_TRY
+    return min(until, last) if since < last else until  # 4
 
 
 def _must_go_on(marks: Iterable[SetAside], due: Due, now: float) -> bool:
