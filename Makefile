@@ -62,7 +62,7 @@ collected: $(STAMP)
 lint: $(STAMP) ## Run the linters for code and documents
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
-	$(BIN)/python -m tests.house.prose  # words, and links between the documents
+	$(BIN)/python -m tests.house.prose  # links between the documents
 
 types: $(STAMP) ## Check the types
 	$(BIN)/mypy
@@ -70,7 +70,7 @@ types: $(STAMP) ## Check the types
 contracts: $(STAMP) ## Check which layer imports which
 	$(BIN)/lint-imports
 
-house: $(STAMP) ## Check the size and complexity of the code, and the branch coverage of the core
+house: $(STAMP) ## Check the complexity of the code, and the branch coverage of the core
 	$(BIN)/python -m pytest -q tests/house
 	$(BIN)/coverage run -m pytest -q $(CORE)
 	@$(BIN)/python -m tests.house.branches
