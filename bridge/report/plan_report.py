@@ -293,6 +293,7 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
                 "summary": action.summary,
                 "reason": action.reason,
                 "message": action.why,
+                "why": action.why,
             }
             for action in _actions(plan)
         ],

@@ -76,6 +76,7 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
         "user": lease.user or None,
         "next": lease.next,
         "message": lease.because,
+        "because": lease.because,
         **{key: None if at is None else timestamp(at) for key, at in times.items()},
     }
 
