@@ -1,0 +1,12 @@
+"""Prints the plain messages of commands."""
+
+from __future__ import annotations
+
+import click
+
+from bridge import encode
+
+
+def say(text: str = "", *, err: bool = False) -> None:
+    """Print a message, with control characters other than line feeds spelled out."""
+    click.echo(encode.terminal(text), err=err)

@@ -1,0 +1,77 @@
+"""One encoder for each output format, so that text from outside stays text.
+
+The encoders here are pure. ``yaml`` and ``console`` need libraries and are imported separately.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
+"""Characters that control a terminal, break or reorder a line, or are not valid in UTF-8 text."""
+
+
+def line(text: str) -> str:
+    r"""Return text for one line of a terminal or a comment, with ``\n``, ``\x1b`` etc. spelled out.
+
+    Backslashes stay as they are, so encoding twice changes nothing.
+    """
+    return _CONTROL.sub(lambda found: ascii(found[0])[1:-1], text)
+
+
+def terminal(text: str) -> str:
+    """Return text for a terminal: as ``line``, but line feeds are kept."""
+    return "\n".join(map(line, text.split("\n")))
+
+
+def json_text(data: object, indent: int | None = None) -> str:
+    """Return JSON that is valid UTF-8 and safe on a terminal, whatever its strings hold."""
+    text = json.dumps(data, indent=indent, ensure_ascii=False, default=repr)
+    return _CONTROL.sub(lambda c: c[0] if c[0] == "\n" else f"\\u{ord(c[0]):04x}", text)
+
+
+_MARKUP = re.compile(
+    r"""
+    [\\`*\[\]|~$\#]
+    | (?<![^\W_])_ | _(?![^\W_])          # within a word, `_` is no emphasis
+    | ^[-+=:] | !\Z                       # lists and rules; `!` before a link of the caller's
+    | (?<!\w)@ | (?<=www)\. | :(?=//)     # mentions and automatic links
+    | (?<!\d):(?=[\w+-]+:)                # emoji, but not a time of day
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+_ENTITIES = str.maketrans(
+    {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
+)
+
+
+def markdown(text: str) -> str:
+    """Return text for a paragraph, heading, list item or table cell of Markdown, on one line."""
+    text = _CONTROL.sub(lambda found: found[0] if found[0] in "\n\r\t" else line(found[0]), text)
+    text = _MARKUP.sub(r"\\\g<0>", text).translate(_ENTITIES)
+    text = re.sub(r"^(\d+)([.)])(?= |$)", r"\1\\\2", text)  # a numbered list
+    return re.sub(r"^\s|\s$", lambda space: f"&#{ord(space[0])};", text)
+
+
+def markdown_code(text: str) -> str:
+    """Return text as a code span, or as plain text if a span in a table could not hold it."""
+    fits = text and text == line(text).strip() and not {"`", "|"} & set(text)
+    return f"`{text}`" if fits else markdown(text)
+
+
+def hcl(text: str) -> str:
+    """Return a quoted string of HCL 1, the language of Vault's policies."""
+    # HCL 1 has no `$${`. U+E123 is reserved by its scanner, and U+FFFD taken for bad UTF-8.
+    return re.sub(r"\$(?=\{)|[\ue123\ufffd]", lambda c: f"\\u{ord(c[0]):04x}", json_text(text))
+
+
+def shell(*words: str) -> str:
+    """Return words for a POSIX shell. In a comment, pass the result through ``comment``."""
+    return shlex.join(words)
+
+
+def comment(text: str) -> str:
+    """Return a one-line comment of HCL, YAML or a shell script."""
+    return f"# {line(text)}".replace("\ue123", r"\ue123")
