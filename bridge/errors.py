@@ -143,6 +143,7 @@ class VaultUnreachable(VaultError):
         everywhere: Whether Vault as a whole does not answer, and not just one path.
         hung: Whether the answer did not come in time.
         retry_after: Seconds that Vault asks to wait; 0 if it does not.
+        status: HTTP status of the answer, such as 429 for a rate limit; 0 if there was none.
     """
 
     def __init__(
@@ -153,11 +154,13 @@ class VaultUnreachable(VaultError):
         everywhere: bool = False,
         hung: bool = False,
         retry_after: float = 0.0,
+        status: int = 0,
     ) -> None:
         super().__init__(message, hint=hint)
         self.everywhere = everywhere
         self.hung = hung
         self.retry_after = retry_after
+        self.status = status
 
 
 class LoginRefused(VaultError):

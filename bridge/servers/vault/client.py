@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from urllib.parse import quote
 
 from bridge.cancellation import Cancellation
 from bridge.clock import boot_clock
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.settings import VaultSettings
+from bridge.model.settings import TokenFile, VaultSettings
 from bridge.model.source import Source
 from bridge.servers.vault.folders import Folders
 from bridge.servers.vault.http import Answer, Http, Json, RateLimit
@@ -61,6 +62,17 @@ class Vault:
         self.leases = Leases(self._session, settings.custody, login_place(settings.auth))
         self.statics = Statics(self._session)
         self.transit = Transit(self._session)
+
+    @classmethod
+    def with_token(cls, settings: VaultSettings, token: str) -> Vault:
+        """Return a session on a user's token, which is never revoked; ``auth`` is ignored."""
+        settings = replace(settings, auth=TokenFile(""))
+        return cls(settings, shared=_new_login(settings, boot_clock, token))
+
+    @property
+    def session(self) -> Session:
+        """Raw requests with this session's token."""
+        return self._session
 
     def close(self) -> None:
         """Close the connections and forget the token."""
@@ -188,9 +200,11 @@ class Vault:
         return {path: list(data.get(path) or ()) for path in paths}
 
 
-def _new_login(settings: VaultSettings, clock: Callable[[], float]) -> tuple[RateLimit, Login]:
+def _new_login(
+    settings: VaultSettings, clock: Callable[[], float], given: str = ""
+) -> tuple[RateLimit, Login]:
     """Return a login with its own connection, so that a caller can stop waiting for it."""
     limit = RateLimit(settings.max_rps, clock)
     http = Http(settings, limit)
     http.cancellation = http.cancellation.in_place()
-    return limit, Login(http, settings.auth, clock)
+    return limit, Login(http, settings.auth, clock, given)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import codecs
 import re
-from pathlib import Path
 from typing import assert_never
 
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
+from bridge.runtime.text_files import decode, read_bytes
 from bridge.servers.vault.http import Answer, Http, Json
 
 Files = tuple[bytes, ...]
@@ -18,23 +17,20 @@ Method = AppRole | JwtLogin | CertLogin
 """The methods that request a token from Vault."""
 
 
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-
-
 def text_of(content: bytes) -> str:
-    """Return a file's text without a byte order mark, and without newlines at its end."""
-    encoding = next((name for mark, name in _MARKS if content.startswith(mark)), "utf-8")
-    return content.decode(encoding, errors="replace").strip()
+    """Return a file's text without surrounding whitespace."""
+    return decode(content).strip()
 
 
 class Credential:
-    """The files of the configured method."""
+    """The files of the configured method.
 
-    def __init__(self, http: Http, auth: Auth) -> None:
+    Attributes:
+        given: A user's token, in place of the content of a token file.
+    """
+
+    def __init__(self, http: Http, auth: Auth, given: str = "") -> None:
+        self.given = given
         self._http = http
         self._auth = auth
         self._unwrapped: tuple[bytes, str] | None = None
@@ -79,23 +75,26 @@ class Credential:
     def read(self) -> Files:
         """Read the files; return nothing if that fails, or if one cannot be a credential."""
         try:
-            files = tuple(Path(name).read_bytes() for name in self.names)
+            files = tuple(map(self._content, self.names))
+            return () if any(map(self._fault, self.names, files)) else files
         except OSError:
             return ()
-        return () if any(map(self._fault, self.names, files)) else files
+
+    def _content(self, name: str) -> bytes:
+        return self.given.encode(errors="replace") if self.given else read_bytes(name)
 
     def unreadable(self) -> LoginRefused:
         """Return the error for a file that cannot be used."""
         for name in self.names:
             try:
-                fault = self._fault(name, Path(name).read_bytes())
+                fault = self._fault(name, self._content(name))
             except OSError as error:
                 return LoginRefused(
                     f"cannot read {name} ({error.strerror})",
                     hint="it holds the credential for Vault, see `vault.auth`",
                 )
             if fault:
-                return LoginRefused(f"{name} {fault}")
+                return LoginRefused(f"{name or 'the given text'} {fault}")
         return LoginRefused("the credential's files are just being written")
 
     def _fault(self, name: str, content: bytes) -> str:

@@ -182,6 +182,14 @@ class Http:
         """
         return self._send("post", place, token, write=write, json=body)
 
+    def patch(self, place: str, token: str, body: Json) -> Any:
+        """Send a JSON merge patch, in which null removes a key."""
+        return self._send("patch", place, token, write=True, json=body)
+
+    def delete(self, place: str, token: str) -> Any:
+        """Send a DELETE request."""
+        return self._send("delete", place, token, write=True)
+
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
         place = f"{self._settings.address}/v1/sys/health"
@@ -199,9 +207,9 @@ class Http:
     ) -> Any:
         client = self._connection()
         client.token = token
-        send = getattr(client.adapter, method)
+        send = client.adapter.request
         try:
-            return self._in_time(lambda: send(f"/v1/{place}", **more), write=write)
+            return self._in_time(lambda: send(method, f"/v1/{place}", **more), write=write)
         except Answer as answer:
             if answer.passes:
                 self.close()  # behind the same address another node may answer a new connection
@@ -278,6 +286,7 @@ class Http:
             hint=hint,
             everywhere=answer.status in _EVERYWHERE,
             retry_after=answer.retry_after,
+            status=answer.status,
         )
 
 
@@ -358,6 +367,8 @@ class _Adapter(JSONAdapter):
         request.url = f"{request.url}{url.removeprefix('/')}"
         if self.token:
             request.headers["X-Vault-Token"] = self.token
+        if request.method == "PATCH":
+            request.headers["Content-Type"] = "application/merge-patch+json"
         if body is not None:
             request.prepare_body(None, None, body)
         if self.session.cookies:

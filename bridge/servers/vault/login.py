@@ -88,17 +88,18 @@ class Login:
     Args:
         http: A connection of its own.
         clock: Monotonic seconds.
+        given: A user's token, in place of the content of a token file.
 
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
     """
 
-    def __init__(self, http: Http, auth: Auth, clock: Callable[[], float]) -> None:
+    def __init__(self, http: Http, auth: Auth, clock: Callable[[], float], given: str = "") -> None:
         self._http = http
         self._auth = auth
         self._clock = clock
         self._token: _Token | None = None
-        self._credential = Credential(http, auth)
+        self._credential = Credential(http, auth, given)
         self._used: Files = ()
         self._refused: Files | None = None
         self._refusals: tuple[float, ...] = ()
@@ -214,6 +215,10 @@ class Login:
         Raises:
             LoginRefused: The token comes from a file, so it is not known whether it is fresh.
         """
+        if self._credential.given:
+            raise LoginRefused(
+                "Vault does not accept the token", hint="run `vault login`, or set `$VAULT_TOKEN`"
+            )
         if isinstance(self._auth, TokenFile):
             raise LoginRefused(
                 "Vault does not know the bridge's token",

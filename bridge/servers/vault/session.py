@@ -66,6 +66,14 @@ class Session:
         """Post once. After a 403 nothing was done, so a dead token is replaced here too."""
         return self._with_token(lambda token: self.http.post(place, token, body, write=True))
 
+    def patch(self, place: str, body: Json) -> Any:
+        """Send a JSON merge patch once."""
+        return self._with_token(lambda token: self.http.patch(place, token, body))
+
+    def delete(self, place: str) -> Any:
+        """Send a DELETE request once."""
+        return self._with_token(lambda token: self.http.delete(place, token))
+
     def _again_and_again(self, call: Callable[[], Any]) -> Any:
         retrying = Retrying(
             retry=retry_if_exception(_may_pass_at_once),
