@@ -130,6 +130,10 @@ class NotDelivered(BridgeError):
     exit_code = Exit.UNREACHABLE
 
 
+class MessageRefused(NotDelivered):
+    """The receiver rejected the content of a notification, so a retry cannot help."""
+
+
 class VaultError(BridgeError):
     """Vault did not carry out a request."""
 

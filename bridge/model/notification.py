@@ -49,8 +49,28 @@ class Receiver:
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """What one receiver is told, in plain text without a value or a lease's id."""
+    """What one receiver is told, in plain text without a value or a lease's id.
+
+    Attributes:
+        remedy: The end of the body, from where it says what to do.
+        for_pagers: Whether it may open or resolve an incident.
+    """
 
     event: Topic
     title: str
     body: str
+    remedy: str = ""
+    for_pagers: bool = True
+
+    def body_within(self, limit: int) -> str:
+        """Return the body in at most ``limit`` bytes of UTF-8; the remedy is cut last."""
+        details = self.body.removesuffix(self.remedy)
+        room = limit - len(self.remedy.encode(errors="replace"))
+        return _cut(_cut(details, room) + self.remedy, limit)
+
+
+def _cut(text: str, limit: int) -> str:
+    data, mark = text.encode(errors="replace"), "..."
+    if len(data) <= limit:
+        return text
+    return data[: limit - len(mark)].decode(errors="ignore") + mark if limit > len(mark) else ""

@@ -15,7 +15,7 @@ from typing import Any
 import tenacity
 
 from bridge.config import Configuration
-from bridge.errors import NotDelivered
+from bridge.errors import MessageRefused, NotDelivered
 from bridge.logs import where
 from bridge.model.cycle_report import CycleReport
 from bridge.model.events import Event
@@ -75,7 +75,8 @@ class Courier:
         self._dropping = False
         self._failing = False
         self._retrying = tenacity.Retrying(
-            retry=tenacity.retry_if_exception_type(NotDelivered),
+            retry=tenacity.retry_if_exception_type(NotDelivered)
+            & tenacity.retry_if_not_exception_type(MessageRefused),
             stop=lambda _: self._given_up.is_set() or self._clock() >= self._until,
             wait=pauses,
             sleep=tenacity.sleep_using_event(self._given_up),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from bridge.model.notification import Message, Topic
 from bridge.model.reasons import VAULT_AWAY, Reason
@@ -34,24 +35,35 @@ def troubled(
     """
     lines = _lines({_named(place): text for place, text in words.items()})
     lines += [facts.first_end] if facts.first_end and cause in VAULT_AWAY else []
-    lines += ["", *_to_do(cause, words, facts.kinds), f"Since {timestamp(since)}. {_more(cause)}"]
-    return _message(event, [place.secret for place in words], cause, lines, facts.instance)
+    end = ["", *_to_do(cause, words, facts.kinds), f"Since {timestamp(since)}. {_more(cause)}"]
+    message = _message(event, [place.secret for place in words], cause, lines + end, facts.instance)
+    return replace(message, remedy="\n".join(end))
 
 
-def recovered(causes: Mapping[Place, Sequence[str]], at: float, instance: str) -> Message:
+def recovered(
+    causes: Mapping[Place, Sequence[str]],
+    at: float,
+    instance: str,
+    unresolved: Collection[Place] = (),
+) -> Message:
     """Return the message that something is well again.
 
     Args:
-        causes: What was wrong, by place.
+        causes: What was wrong, by place; empty to say that nothing is unresolved any more.
+        unresolved: Where something is still wrong, so that an incident must stay open.
     """
     words = {
         _named(place): f"no longer {_TITLES[place.event].lower()} ({', '.join(reasons)})"
         for place, reasons in causes.items()
     }
     every = sorted({reason for reasons in causes.values() for reason in reasons})
-    lines = [*_lines(words), "", f"At {timestamp(at)}."]
-    secrets = [place.secret for place in causes]
-    return _message(Topic.RECOVERED, secrets, ", ".join(every), lines, instance)
+    lines = _lines(words) or ["The remaining problems are resolved."]
+    if unresolved:
+        lines.append(f"Not resolved: {_few(sorted({_named(place) for place in unresolved}))}")
+    lines += ["", f"At {timestamp(at)}."]
+    secrets = [place.secret for place in causes] or [""]
+    message = _message(Topic.RECOVERED, secrets, ", ".join(every), lines, instance)
+    return replace(message, for_pagers=not unresolved)
 
 
 def happened(
@@ -64,7 +76,8 @@ def happened(
     """
     lines = [*_lines(words), "", f"At {timestamp(at)}."]
     shown = "" if event == Topic.ROTATED else cause
-    return _message(event, list(words), shown, lines, instance)
+    message = _message(event, list(words), shown, lines, instance)
+    return replace(message, for_pagers=event != Topic.ROTATED)
 
 
 def trial(instance: str) -> Message:

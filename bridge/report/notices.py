@@ -47,6 +47,7 @@ class ReceiverState:
         over: When each reported place was well again, until that is reported.
         sent: When the last message of an event and cause was sent.
         happened: What was done and is not reported yet.
+        partly_recovered: Whether the last *recovered* left problems open, so that another is due.
     """
 
     began: float | None = None
@@ -58,6 +59,7 @@ class ReceiverState:
     over: Mapping[Place, float] = field(default_factory=dict)
     sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
     happened: tuple[Happening, ...] = ()
+    partly_recovered: bool = False
 
 
 KNOWS_NOTHING = ReceiverState()
@@ -193,14 +195,17 @@ def _tell_recoveries(
     receiver: Receiver, state: ReceiverState, facts: Facts
 ) -> tuple[list[Message], ReceiverState]:
     causes = _recovered(receiver, state, facts.at) if state.over else {}
-    if not causes:
+    if not (causes or state.partly_recovered):
         return [], state
     over = {place: since for place, since in state.over.items() if place not in causes}
     told = frozenset(trouble for trouble in state.told if trouble.place not in causes)
-    state = replace(state, over=over, told=told)
-    if Topic.RECOVERED not in receiver.events:
+    # The former leader may have reported the old ones.
+    pending = (t for t in state.since if t in state.old or _is_told_at_once(receiver, t))
+    unresolved = {t.place for t in (*told, *pending) if t.place.event in receiver.events}
+    state = replace(state, over=over, told=told, partly_recovered=bool(unresolved))
+    if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
         return [], state
-    return [recovered(causes, facts.at, facts.instance)], state
+    return [recovered(causes, facts.at, facts.instance, unresolved)], state
 
 
 def _recovered(receiver: Receiver, state: ReceiverState, at: float) -> dict[Place, tuple[str, ...]]:

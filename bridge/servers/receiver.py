@@ -11,13 +11,14 @@ import ipaddress
 import logging
 import re
 import socket
+import sys
 import threading
 from contextlib import suppress
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
-from bridge.errors import NotDelivered
+from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.notification import Message, Receiver, Topic
 from bridge.model.settings import is_loopback
 
@@ -35,6 +36,18 @@ It leaves out schemes that act on the machine itself (``syslog``, ``dbus``, ``wi
 local network, and rare ones. ``schemes`` allows them.
 """
 
+_PAGERS = frozenset((
+    "goalert", "goalerts", "ilert", "incidentio", "jira", "opsgenie", "pagerduty", "pagertree",
+    "signl4", "spike", "splunk", "squadcast", "victorops",
+))  # fmt: skip
+"""Schemes on which every message opens or resolves an incident."""
+
+_OF_CONTENT = (400, 413, 414, 422)
+"""Statuses that reject one message. Others concern the URL or the server, and so all messages."""
+
+_SHORT = 500
+"""Bytes for a second try, since a webhook does not declare its limit."""
+
 _TYPES = {
     Topic.FAILED: "failure",
     Topic.RECOVERED: "success",
@@ -43,24 +56,35 @@ _TYPES = {
 
 
 def send(receiver: Receiver, message: Message) -> None:
-    """Send a message, and wait until it is accepted.
+    """Send a message, shortened to the receiver's limit, and wait until it is accepted.
+
+    A pager gets only messages that should open or resolve an incident.
 
     Raises:
+        MessageRefused: Its content was rejected.
         NotDelivered: It was not accepted, or the URL points to a forbidden address.
     """
     service = service_of(receiver)
+    if service.schema in _PAGERS and not message.for_pagers:
+        return
     with suppress(OSError):  # a proxy may know the host
         _refuse_link_local(service, receiver)
-    kind = _TYPES.get(message.event, "warning")
-    _heard.words = []
-    try:
-        accepted = service.notify(
-            title=message.title, body=message.body, notify_type=kind, body_format="text"
-        )
-    except Exception as error:  # noqa: BLE001 - its message may hold the URL
-        raise NotDelivered(f"{_shown(receiver, service)}: {type(error).__name__}") from None
-    if not accepted:
-        raise NotDelivered(f"{_shown(receiver, service)}: {_why(_heard.words)}")
+    kind, shown = _TYPES.get(message.event, "warning"), _shown(receiver, service)
+    room = service.body_maxlen - len(
+        f"{message.title}\r\n".encode()
+    )  # some have one field for both
+    if service.overflow_mode == "split":
+        room = sys.maxsize
+    for body in dict.fromkeys(message.body_within(limit) for limit in (room, min(room, _SHORT))):
+        _heard.words = []
+        try:
+            if service.notify(title=message.title, body=body, notify_type=kind, body_format="text"):
+                return
+        except Exception as error:  # noqa: BLE001 - its message may hold the URL
+            raise NotDelivered(f"{shown}: {type(error).__name__}") from None
+        if _status(_heard.words) not in _OF_CONTENT:
+            raise NotDelivered(f"{shown}: {_why(_heard.words)}")
+    raise MessageRefused(f"{shown}: {_why(_heard.words)}")
 
 
 def doubts(receiver: Receiver) -> tuple[str, ...]:
@@ -81,6 +105,12 @@ def doubts(receiver: Receiver) -> tuple[str, ...]:
         found.append(f"{service.schema}:// crosses the network in clear text")
     if not service.verify_certificate:
         found.append("`verify=no` in its URL: whoever is in between can read and change it")
+    if (
+        service.schema == "pagerduty"
+        and Topic.RECOVERED in receiver.events
+        and not (service.action == "map" and service.dedup)
+    ):
+        found.append("`recovered` resolves no incident: add `action=map&dedup=NAME` to its URL")
     return tuple(found)
 
 
@@ -202,12 +232,16 @@ def _apprise() -> Any:
     return apprise
 
 
+def _status(words: list[str]) -> int | None:
+    found = re.search(r"error=(\d{3})\b", " ".join(words))
+    return int(found[1]) if found else None
+
+
 def _why(words: list[str]) -> str:
     """Return why a message was not accepted, with nothing from the log but an HTTP status."""
-    told = " ".join(words)
-    if status := re.search(r"error=(\d{3})\b", told):
-        return f"answered with {status[1]}"
-    if re.search(r"connection error|socket", told, re.IGNORECASE):
+    if status := _status(words):
+        return f"answered with {status}"
+    if re.search(r"connection error|socket", " ".join(words), re.IGNORECASE):
         return "no connection, or no answer in time"
     return "not accepted"
 

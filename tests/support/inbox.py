@@ -30,15 +30,17 @@ class WebInbox:
         self.paths: list[str] = []
         self.status = 200
         self.location = ""
+        self.accepts = lambda _: True
         inbox = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 inbox.paths.append(self.path)
-                if inbox.status == 200:
+                status = inbox.status if inbox.accepts(body) else 400
+                if status == 200:
                     inbox.got.append(json.loads(body))
-                self.send_response(inbox.status)
+                self.send_response(status)
                 if inbox.location:
                     self.send_header("Location", inbox.location)
                 self.send_header("Content-Length", "0")
