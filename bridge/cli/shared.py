@@ -9,7 +9,6 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -94,10 +93,10 @@ class Options:
         it, which does not matter here.
         """
         from bridge.keys.instance_name import instance_name
+        from bridge.runtime.text_files import read_lines
 
         try:
-            with Path(self.config).open(encoding="utf-8") as file:
-                name = instance_name(file)
+            name = instance_name(read_lines(self.config))
         except (OSError, ValueError):
             name = None
         return name or self.load().desired.instance

@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.complaints import translated
 from bridge.config.defaults import fill_in
+from bridge.config.docker_context import current_engine
 from bridge.config.include import read_whole
 from bridge.config.probing import precheck_of, probes_of
 from bridge.config.rules import contradictions, doubts
@@ -63,7 +64,6 @@ _ENVIRONMENT: tuple[tuple[str, str, str], ...] = (
     ("VAULT_ADDR", "vault", "address"),
     ("VAULT_NAMESPACE", "vault", "namespace"),
     ("VAULT_CACERT", "vault", "ca_file"),
-    ("DOCKER_HOST", "docker", "host"),
 )
 
 
@@ -94,7 +94,7 @@ def load(file: str, environ: Mapping[str, str]) -> Configuration:
     Args:
         file: Its path.
         environ: Fills absent keys: ``VAULT_ADDR``, ``VAULT_NAMESPACE``, ``VAULT_CACERT``,
-            ``DOCKER_HOST``.
+            and what selects the engine for the ``docker`` command.
 
     Raises:
         ConfigError: It cannot be used; every mistake is named, none with a value.
@@ -172,7 +172,20 @@ def fill_from(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str
         if isinstance(part, dict) and part.get(key) is None:
             part[key] = value
             filled[f"{section}.{key}"] = f"${variable}"
-    return filled
+    return filled | _fill_engine(data, environ)
+
+
+def _fill_engine(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
+    given = data.get("docker") or {}
+    if not isinstance(given, dict) or given.get("host") is not None:
+        return {}
+    keys, origin = current_engine(environ)
+    if not keys:
+        return {}
+    if any(given.get(key) for key in ("ca_file", "cert_file", "key_file")):
+        keys = {"host": keys["host"]}
+    data["docker"] = given | keys
+    return {f"docker.{key}": origin for key in keys}
 
 
 def _placed(problem: Problem, from_environment: Mapping[str, str]) -> Problem:

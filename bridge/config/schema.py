@@ -127,7 +127,9 @@ class Docker(Model):
     """Where the swarm manager's engine is."""
 
     host: DockerHost = "unix:///var/run/docker.sock"
-    """`unix://`, `tcp://`, or `ssh://user@host` by the ssh client's keys; or `$DOCKER_HOST`."""
+    """`unix://`, `tcp://`, or `ssh://user@host` by the ssh client's keys. Absent: the engine of the
+    `docker` command, by `$DOCKER_HOST`, `$DOCKER_CONTEXT` or the current context, with its TLS
+    files. `tcp://` without a port means 2376 with TLS and 2375 without."""
     plaintext: bool = False
     """Connect to a `tcp://` host without TLS. Whoever reaches its port is as good as root there."""
     ca_file: Text | None = None

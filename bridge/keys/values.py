@@ -207,8 +207,6 @@ def docker_host(value: str) -> str:
     rest = rest if scheme == "unix" else rest.rstrip("/")
     if scheme not in {"unix", "tcp", "ssh"} or not rest:
         raise ValueError("a host is needed as in unix:///var/run/docker.sock, tcp:// or ssh://")
-    if scheme == "tcp" and not re.search(r":\d+$", rest):
-        raise ValueError("tcp:// needs a port: 2376 is the one with TLS")
     if scheme == "ssh":
         SshAddress.read(f"ssh://{rest}")
     return f"{scheme}://{rest}"

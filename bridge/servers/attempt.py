@@ -11,6 +11,7 @@ import threading
 import requests
 
 from bridge.model.probe import Probe
+from bridge.servers.tls import TlsAdapter, client_context, tls_reason
 
 
 class Attempt:
@@ -66,18 +67,19 @@ class Attempt:
         with requests.Session() as session:
             session.trust_env = False
             try:
+                if self._url.lower().startswith("https:"):
+                    session.mount("https://", TlsAdapter(client_context(probe.ca_file)))
                 with session.get(
                     self._url,
                     timeout=probe.timeout,
-                    verify=probe.ca_file or True,
                     allow_redirects=False,
                     stream=True,
                 ) as answer:
                     status = answer.status_code
-            except requests.exceptions.SSLError:
-                return "the certificate of its URL is not accepted"
+            except requests.exceptions.SSLError as error:
+                return f"the certificate of its URL is not accepted ({tls_reason(error)})"
             except requests.exceptions.Timeout:
                 return f"its URL did not answer within {probe.timeout:g} s"
             except (requests.exceptions.RequestException, OSError, ValueError) as error:
-                return f"its URL cannot be reached ({type(error).__name__})"
+                return f"its URL cannot be reached ({tls_reason(error) or type(error).__name__})"
         return "" if status == probe.expect else f"its URL answered with status {status}"

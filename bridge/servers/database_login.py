@@ -16,6 +16,7 @@ from typing import Any
 from bridge.errors import VaultRefused
 from bridge.model.precheck import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
+from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
 """Seconds for the connection, and for each answer."""
@@ -90,7 +91,7 @@ def _postgresql(precheck: Precheck, user: str, password: str) -> None:
 
     context: Any = {Tls.DISABLE: False, Tls.PREFER: None, Tls.REQUIRE: True}.get(precheck.tls)
     if precheck.tls == Tls.VERIFY_FULL:
-        context = ssl.create_default_context(cafile=precheck.ca_file or None)
+        context = client_context(precheck.ca_file)
     try:
         connection = pg8000.native.Connection(
             user,
@@ -126,7 +127,7 @@ def _mysql(precheck: Precheck, user: str, password: str) -> None:
 
     context: ssl.SSLContext | None = None
     if precheck.tls in (Tls.REQUIRE, Tls.VERIFY_FULL):
-        context = ssl.create_default_context(cafile=precheck.ca_file or None)
+        context = client_context(precheck.ca_file)
     if context and precheck.tls == Tls.REQUIRE:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:

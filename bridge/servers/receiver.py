@@ -15,12 +15,12 @@ import sys
 import threading
 from contextlib import suppress
 from fnmatch import fnmatchcase
-from pathlib import Path
 from typing import Any
 
 from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.notification import Message, Receiver, Topic
 from bridge.model.settings import is_loopback
+from bridge.runtime.text_files import read_text
 
 _COMMON = """
     discord form forms gchat goalert goalerts gotify gotifys hassio hassios ilert incidentio
@@ -146,10 +146,9 @@ def service_of(receiver: Receiver) -> Any:
 
 def _url(file: str) -> str:
     try:
-        text = Path(file).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
-        why = getattr(error, "strerror", None) or "not text"
-        raise NotDelivered(f"{file} cannot be read: {why}") from None
+        text = read_text(file)
+    except OSError as error:
+        raise NotDelivered(f"{file} cannot be read: {error.strerror}") from None
     lines = [line for each in text.splitlines() if (line := each.strip()) and line[0] != "#"]
     if len(lines) != 1:
         raise NotDelivered(f"{file} has {len(lines)} URLs", hint="one is needed, in a line")

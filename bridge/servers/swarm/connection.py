@@ -16,6 +16,7 @@ import re
 from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Any
+from urllib.parse import urlsplit
 
 import docker
 import requests
@@ -36,6 +37,7 @@ from bridge.errors import (
 from bridge.model.engine_rights import VERSION, Right
 from bridge.model.settings import DockerSettings, SshAddress
 from bridge.servers.swarm.ssh import SshAdapter, SshFailed
+from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
 from bridge.tally import ENGINE, Ending
 
 TIMEOUT = 30.0
@@ -213,7 +215,7 @@ class Connection:
         if not re.fullmatch(r"\d+\.\d+", version):
             raise SwarmUnreachable(
                 f"what answers at {self._settings.host} is no Docker engine",
-                hint="see `docker.host` and $DOCKER_HOST",
+                hint=_HOST,
             )
         if _numbers(version) < _numbers(LEAST_ENGINE_API):
             raise SwarmUnreachable(
@@ -263,13 +265,15 @@ class Connection:
         return AnswerLost(lost.message, hint=lost.hint)
 
     def _unreachable(self, error: Exception) -> SwarmUnreachable:
-        failed = next((e for e in _causes(error) if isinstance(e, SshFailed)), None)
+        failed = next((e for e in causes(error) if isinstance(e, SshFailed)), None)
         text = str(error).split("\n", 1)[0]
         kind = f"{type(error).__name__}: {text}"
         words, hint = next(
             ((words, hint) for sign, words, hint in _WORDS if sign in text),
-            (kind, "see `docker.host` and $DOCKER_HOST"),
+            (kind, _HOST),
         )
+        if reason := tls_reason(error):
+            words, hint = f"TLS: {reason}", tls_hint(reason, "docker")
         return SwarmUnreachable(
             f"no usable answer from the Docker engine at {self._settings.host} ({failed or words})",
             hint=failed.hint if failed else hint,
@@ -278,7 +282,7 @@ class Connection:
 
 _DENIED = (requests.codes.unauthorized, requests.codes.forbidden)
 
-_HOST = "correct `docker.host` (or $DOCKER_HOST)"
+_HOST = "correct `docker.host` (without that key, $DOCKER_HOST or the Docker context applies)"
 
 _WORDS = (
     (
@@ -294,11 +298,6 @@ _WORDS = (
     ("Connection refused", "connection refused", f"is the engine running? Start it, or {_HOST}"),
     ("Name or service not known", "its name is not known", _HOST),
     ("timed out", "no answer in time", f"does a firewall drop it? Else {_HOST}"),
-    (
-        "CERTIFICATE_VERIFY_FAILED",
-        "its certificate is not trusted",
-        "name the file of its CA as `docker.ca_file`",
-    ),
 )
 
 
@@ -316,15 +315,17 @@ def _session(settings: DockerSettings) -> tuple[requests.Session, str]:
     if settings.host.startswith("ssh://"):
         session, base = requests.Session(), "http+docker://localhost"
         session.mount(base, SshAdapter(SshAddress.read(settings.host)))
+    elif settings.host.startswith("tcp://"):
+        files = settings.ca_file, settings.cert_file, settings.key_file
+        scheme, port = ("https", 2376) if any(files) else ("http", 2375)
+        url = urlsplit(settings.host)
+        host = re.sub(r":\d*$", "", url.netloc) or "127.0.0.1"
+        session, base = requests.Session(), f"{scheme}://{host}:{url.port or port}{url.path}"
+        if any(files):
+            session.mount("https://", TlsAdapter(client_context(*files)))
     else:
-        tls: Any = False
-        if settings.cert_file or settings.ca_file:
-            cert = (settings.cert_file, settings.key_file) if settings.cert_file else None
-            tls = docker.tls.TLSConfig(
-                client_cert=cert, ca_cert=settings.ca_file or None, verify=True
-            )
         # The version is only named so that none is asked for before `trust_env` is off.
-        session = docker.APIClient(base_url=settings.host, version=LEAST_ENGINE_API, tls=tls)
+        session = docker.APIClient(base_url=settings.host, version=LEAST_ENGINE_API)
         base = session.base_url
     session.trust_env = False
     return session, base
@@ -343,9 +344,3 @@ def _error_message(answer: requests.Response) -> str:
 
 def _numbers(version: str) -> tuple[int, ...]:
     return tuple(map(int, version.split(".")))
-
-
-def _causes(error: BaseException | None) -> Iterator[BaseException]:
-    while error is not None:
-        yield error
-        error = error.__cause__ or error.__context__

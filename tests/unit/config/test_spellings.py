@@ -124,7 +124,7 @@ def test_two_spellings_of_one_role_are_one(read: Read) -> None:
 
 
 def test_a_host_without_tls_needs_a_word_however_it_is_spelt(read: Read) -> None:
-    for host in ("tcp://m:2375", "TCP://m:2375", " tcp://m:2375/"):
+    for host in ("tcp://m:2375", "TCP://m:2375", " tcp://m:2375/", "tcp://m"):
         assert "plaintext: true" in read.refused("docker.host", host)
 
 
@@ -139,7 +139,6 @@ def test_a_host_without_tls_needs_a_word_however_it_is_spelt(read: Read) -> None
         ("vault.auth.method", "AppRole", "approle"),
         ("vault.custody.token_role", "auth/token/roles/bridge", "alone"),
         ("docker.host", "http://m:2375", "tcp://"),
-        ("docker.host", "tcp://m", "port"),
         ("docker.plaintext", "true", "without quotes"),
         ("rollout.bake", 30, "30s"),
         ("rollout.bake", "30", "30s"),

@@ -1,0 +1,113 @@
+"""Client TLS for every server that the bridge connects to, the same under each Python."""
+
+from __future__ import annotations
+
+import errno
+import re
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, NoReturn
+
+from requests.adapters import HTTPAdapter
+from requests.utils import DEFAULT_CA_BUNDLE_PATH
+
+from bridge.runtime.text_files import pem_path
+
+
+class UnusablePem(OSError):
+    """A CA, certificate or key cannot be loaded; ``strerror`` names the file and the cause."""
+
+
+def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -> ssl.SSLContext:
+    """Return a context that verifies chain and name. Raises ``UnusablePem``.
+
+    Args:
+        ca_file: The only CAs to trust, as a file or a hashed folder. Empty: the system's, and those
+            that ``requests`` brings.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # As Go's clients do, trust an intermediate CA that is given. Python 3.13's default context also
+    # sets VERIFY_X509_STRICT, which refuses CAs that `vault` and `docker` accept.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    with _loading(ca_file):
+        if not ca_file:
+            context.load_default_certs()
+            context.load_verify_locations(DEFAULT_CA_BUNDLE_PATH)
+        elif Path(ca_file).is_dir():
+            context.load_verify_locations(capath=ca_file)
+        else:
+            context.load_verify_locations(pem_path(ca_file))
+    if cert_file:
+        with _loading(f"{cert_file} with the key {key_file or cert_file}"):
+            context.load_cert_chain(pem_path(cert_file), pem_path(key_file) or None, _no_password)
+    return context
+
+
+@contextmanager
+def _loading(files: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        why = tls_reason(error) or error.strerror
+        raise UnusablePem(errno.EINVAL, f"{files} cannot be loaded as PEM: {why}") from None
+
+
+def _no_password() -> NoReturn:
+    """OpenSSL would ask for it on the terminal."""
+    raise OSError(errno.EINVAL, "the key has a password; store it without one")
+
+
+class TlsAdapter(HTTPAdapter):
+    """Makes ``requests`` use one context, in place of a session's ``verify`` and ``cert``.
+
+    Args:
+        server_name: Sent and verified instead of the URL's host.
+    """
+
+    def __init__(self, context: ssl.SSLContext, server_name: str = "", **options: Any) -> None:
+        context.hostname_checks_common_name = False  # as urllib3 and Go
+        self._tls = {"ssl_context": context, "server_hostname": server_name or None}
+        super().__init__(**options)
+
+    def build_connection_pool_key_attributes(self, request: Any, *_: Any, **__: Any) -> Any:
+        """Give each connection the context, also through a proxy."""
+        host, pool = super().build_connection_pool_key_attributes(request, verify=True)
+        return host, {**pool, **self._tls}
+
+    def cert_verify(self, *_: Any, **__: Any) -> None:
+        """Do nothing: ``requests`` would add the public CAs to the context."""
+
+
+def causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yield an error and those that led to it."""
+    while error is not None:
+        yield error
+        error = error.__cause__ or error.__context__
+
+
+def tls_reason(error: BaseException) -> str:
+    """Return why TLS failed, in OpenSSL's words; empty for another kind of error."""
+    for cause in causes(error):
+        if isinstance(cause, UnusablePem):
+            return str(cause.strerror)
+        if isinstance(cause, ssl.SSLError):
+            return re.sub(r"^\[[^]]*\] | ?\(_ssl\.c:\d+\)$", "", cause.strerror or str(cause))
+    return ""
+
+
+def tls_hint(reason: str, section: str) -> str:
+    """Return what to do about a ``tls_reason``, with the keys of a configuration section."""
+    hint = next((hint for signs, hint in _HINTS if re.search(signs, reason)), _OTHER)
+    return hint.format(section)
+
+
+_HINTS = (
+    ("cannot be loaded", "correct that file, or its name under `{0}`"),
+    ("mismatch", "connect by a name that the server's certificate lists"),
+    ("has expired|not yet valid", "renew the server's certificate or CA, or correct this clock"),
+    ("verify failed", "`{0}.ca_file` must hold the CA that issued the server's certificate"),
+    ("wrong version|record layer", "this port does not seem to serve TLS: correct the address"),
+)
+_OTHER = "the server may require a client certificate of its CA: `{0}.cert_file`, `{0}.key_file`"
