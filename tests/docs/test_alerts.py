@@ -44,7 +44,8 @@ def test_each_alert_fires_and_ends_as_promtool_sees_it() -> None:
 
 
 def test_each_alert_names_its_section_of_the_runbook() -> None:
-    sections = re.findall(r"^## (.+)$", RUNBOOK.read_text(), re.MULTILINE)
+    _, alerts = RUNBOOK.read_text().split("\n## Alerts\n")
+    sections = re.findall(r"^### (.+)$", alerts, re.MULTILINE)
     assert sections == [rule["alert"] for rule in _rules()]
     for rule in _rules():
         page, anchor = rule["annotations"]["runbook_url"].split("#")
