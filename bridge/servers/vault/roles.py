@@ -1,0 +1,58 @@
+"""Reads dynamic roles, and the limits that their mounts put on them."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.model.leased import RoleDocument
+from bridge.model.reasons import Reason
+from bridge.servers.vault.http import Answer, Json
+from bridge.servers.vault.session import Session, data_of, refusal
+from bridge.sources.database.source import DatabaseRole
+
+VAULTS_OWN_MAX = 768 * 3600.0
+"""Vault's default maximum in seconds, if neither the role nor the mount has one."""
+
+
+class Roles:
+    """Dynamic roles of the database engine. Every method raises ``VaultError``."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+
+    def definition(self, role: DatabaseRole, *, patient: bool = True) -> Json:
+        """Read a role as it was written, with its statements."""
+        place = f"{role.mount}/roles/{role.role}"
+        try:
+            return data_of(self._session.read(quote(place), patient=patient))
+        except Answer as error:
+            what = f"there is no role {role.role} in {role.mount}/"
+            denied = f"the bridge's token may not read the role of {role}"
+            absent = VaultRefused(Reason.ROLE_MISSING, what)
+            raise refusal(error, role, place, "read", denied=denied, absent=absent) from None
+
+    def lifetimes(self, role: DatabaseRole, *, patient: bool = True) -> RoleDocument:
+        """Read the TTLs that Vault applies: it caps those of the role at the mount's maximum."""
+        data = self.definition(role, patient=patient)
+        mount = self.mount(f"{role.mount}/roles/{role.role}", patient=patient)
+        try:
+            default, longest = float(data["default_ttl"]), float(data["max_ttl"])
+        except (KeyError, TypeError, ValueError):
+            message = f"Vault's answer on the role of {role} is not understood"
+            raise VaultUnreachable(message) from None
+        longest = min(filter(None, (longest, mount.max_ttl)), default=VAULTS_OWN_MAX)
+        return RoleDocument(min(default or mount.default_ttl or VAULTS_OWN_MAX, longest), longest)
+
+    def mount(self, path: str, *, patient: bool = True) -> RoleDocument:
+        """Read the TTLs of the mount that serves a path; 0 where Vault does not tell.
+
+        Vault reports the server's own TTLs for a mount that is not tuned. Any right below the mount
+        includes this request.
+        """
+        try:
+            answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
+            config = data_of(answer)["config"]
+            return RoleDocument(float(config["default_lease_ttl"]), float(config["max_lease_ttl"]))
+        except (Answer, KeyError, TypeError, ValueError):
+            return RoleDocument(0.0, 0.0)
