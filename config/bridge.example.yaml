@@ -24,6 +24,10 @@ vault:
   custody:                  # for leased credentials: each hangs on a token of its own
     # token_role: swarm-bridge  # that makes these tokens; else the name of `policy`
     provisional_ttl: 10m    # how long a credential lives that was made and lost before the swarm kept it
+  # status:                 # the outcome of each rotation, in Vault: docs/how-to/rotate-from-vault.md
+  #   mount: secret
+  #   prefix: bridge-status
+  #   annotate: false       # also a summary in the custom metadata of each KV source
   max_rps: 50               # ceiling on requests per second to Vault
   max_connections: 4        # most connections by which Vault is watched at the same time
 

@@ -21,6 +21,7 @@ from bridge.config.probing import precheck_of, probes_of
 from bridge.config.rules import contradictions, doubts
 from bridge.config.secrets import Lease, Order, Secret, origin_of
 from bridge.config.unlisted import Discovery, Tree
+from bridge.config.vault_status import own_paths
 from bridge.errors import ConfigError, Problem
 from bridge.model.desired import (
     Content,
@@ -49,6 +50,7 @@ from bridge.model.settings import (
     HttpSettings,
     JwtLogin,
     Settings,
+    StatusSettings,
     TokenFile,
     TransitKey,
     VaultSettings,
@@ -255,13 +257,14 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
 
 def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
     (kind,) = kinds.TREES
+    own = own_paths(f"{tree.kv.mount}/{tree.kv.prefix}", document.vault.status)
     return DesiredTree(
         place=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
         content=_content(tree, field=tree.field),
         max_secrets=tree.max_secrets,
         include=tuple(tree.include),
-        exclude=tuple(tree.exclude),
+        exclude=(*tree.exclude, *own),
         mirror_all=tree.mirror == "always",
         max_age=_max_age(tree, document),
     )
@@ -314,6 +317,7 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
             else None,
             transit=audit.transit if audit else None,
             policy=policy,
+            status=StatusSettings(**dict(vault.status)) if vault.status else None,
         ),
         docker=_docker(document.docker, at),
         poll_interval=document.poll.interval if isinstance(document.poll.interval, float) else None,

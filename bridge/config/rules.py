@@ -11,6 +11,7 @@ from typing import Any
 
 from bridge.config.plain_yaml import Key
 from bridge.config.probing import contradictions_of
+from bridge.config.vault_status import overlaps
 from bridge.config.yaml_file import Source
 from bridge.errors import Problem
 from bridge.keys.durations import duration, duration_text
@@ -261,6 +262,7 @@ _RULES = (
     _lease_rules,
     _ages,
     _targets,
+    overlaps,
 )
 
 

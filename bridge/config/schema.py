@@ -11,6 +11,7 @@ from bridge.config.defaults import Defaults
 from bridge.config.probing import Verify
 from bridge.config.secrets import Secret, secret_model
 from bridge.config.unlisted import Discovery, Tree
+from bridge.config.vault_status import Status
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
     AUTO,
@@ -117,6 +118,9 @@ class Vault(Model):
     `swarm-bridge-INSTANCE` with an `instance` of its own."""
     custody: Custody | None = None
     """For leased credentials: the tokens that hold their leases. `{}` is enough."""
+    status: Status | None = None
+    """Write the outcome of each rotation to Vault, for `vault kv get` and `vault-bridge wait`. `{}`
+    is enough. Absent: off."""
     max_rps: Annotated[float, Field(gt=0, strict=False)] = 50.0
     """Ceiling on requests per second to Vault."""
     max_connections: Count = 4

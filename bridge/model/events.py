@@ -95,6 +95,8 @@ class Event(StrEnum):
     NOTIFICATION_FAILED = "notification_failed"
     NOTIFICATIONS_DROPPED = "notifications_dropped"
     NOTIFICATIONS_RESUMED = "notifications_resumed"
+    STATUS_WRITE_FAILED = "status_write_failed"
+    STATUS_WRITE_RESUMED = "status_write_resumed"
     UNEXPECTED_ERROR = "unexpected_error"
 
 
@@ -320,6 +322,12 @@ EVENTS: Mapping[Event, About] = {
     Event.NOTIFICATIONS_RESUMED: About(
         "info", "a receiver accepts notifications again", ("receiver",)
     ),
+    Event.STATUS_WRITE_FAILED: About(
+        "warning",
+        "the status in Vault cannot be written; it is retried, and rotations are not affected",
+        ("message",),
+    ),
+    Event.STATUS_WRITE_RESUMED: About("info", "the status in Vault is up to date again"),
     Event.UNEXPECTED_ERROR: About("error", "a command ended with an unexpected error", ("error",)),
 }
 

@@ -98,6 +98,15 @@ class AuditSettings:
     transit: TransitKey | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class StatusSettings:
+    """The KV v2 folder with the status documents, and whether sources get a summary too."""
+
+    mount: str = "secret"
+    prefix: str = "bridge-status"
+    annotate: bool = False
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VaultSettings:
     """How to reach Vault.
@@ -124,6 +133,7 @@ class VaultSettings:
     ui_address: str = ""
     transit: TransitKey | None = None
     policy: str = NAME
+    status: StatusSettings | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -54,11 +54,13 @@ class KvDocument:
         path_created: Vault's ``created_time`` of the path's metadata.
         current: Number of the current version; 0 where none was written yet.
         versions: The versions by number, as far back as Vault keeps them (``max_versions``).
+        annotations: The custom metadata that bridges wrote. Nothing is decided from it.
     """
 
     path_created: str
     current: int
     versions: Mapping[int, KvVersion]
+    annotations: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
