@@ -37,7 +37,8 @@ docker:
   # ssh://user@host needs a key and a known host key of the ssh client, and `docker` on the other side
 
 poll:
-  interval: auto            # between two requests for one path of Vault: as often as half of max_rps allows, each 1s to 30s
+  interval: auto            # between two requests for one path of Vault: 1s to 30s, aiming at 2 requests a second in all
+  # trigger: {mount: secret, path: bridge-trigger}   # read each second; a write there makes the bridge read paths at once
 
 rollout:
   max_in_flight: 1          # services whose roll was begun and has not converged

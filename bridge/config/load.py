@@ -53,6 +53,7 @@ from bridge.model.settings import (
     StatusSettings,
     TokenFile,
     TransitKey,
+    Trigger,
     VaultSettings,
     listen_address,
 )
@@ -303,6 +304,7 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
     vault, at = document.vault, _from(folder)
     audit = _audit(document.audit, at) if document.audit else None
     policy = vault.policy or name_in_vault(document.instance)
+    trigger = document.poll.trigger
     return Settings(
         vault=VaultSettings(
             address=vault.address,
@@ -311,6 +313,7 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
             ca_file=at(vault.ca_file),
             max_rps=vault.max_rps,
             max_connections=vault.max_connections,
+            trigger=Trigger(trigger.mount, trigger.path) if trigger else None,
             ui_address=vault.ui_address or "",
             custody=Custody(vault.custody.token_role or policy, vault.custody.provisional_ttl)
             if vault.custody

@@ -250,7 +250,22 @@ def _both(service: str, target: str, other: str, known: str, name: str) -> str:
     return f"`{other}` has this target in {service} too; give one of them another `target`"
 
 
+def _trigger(data: dict[str, Any]) -> Found:
+    def place(section: object) -> list[str]:
+        return [str(_mapping(section).get(key, "")).strip("/") for key in ("mount", "path")]
+
+    trigger = place(_mapping(data.get("poll")).get("trigger"))
+    if not all(trigger):
+        return
+    for pattern in (("kv",), ("lease", "rotate_on")):
+        for key, section in _matches(data, ("secrets", "*", *pattern)):
+            if place(section) == trigger:
+                message = f"each write here would rotate `{key[1]}`: choose an unused path"
+                yield ("poll", "trigger"), message
+
+
 _RULES = (
+    _trigger,
     _docker,
     _http,
     _windows,

@@ -144,13 +144,25 @@ class Docker(Model):
     """PEM file with the certificate's key."""
 
 
+class Trigger(Model):
+    """A KV v2 path that holds no secret. It need not exist yet."""
+
+    mount: VaultPath
+    """Mount of the engine, as in `secret`."""
+    path: VaultPath
+    """Path below the mount, as in `bridge-trigger`."""
+
+
 class Poll(Model):
     """How often Vault is looked at."""
 
     interval: PollInterval = AUTO
-    """Time from one request for a path of Vault to the next; longer while Vault is down. `auto`: as
-    often as half of `vault.max_rps` allows, at least every 30s and at most every 1s. The bridge
-    looks at the swarm when it has events, and each second while something rolls."""
+    """Time from one request for a path of Vault to the next; longer while Vault is down. `auto`:
+    between 1s and 30s, aiming at 2 requests a second in all, and shorter for a path that has just
+    changed."""
+    trigger: Trigger | None = None
+    """A path that is read each second. A write there makes the bridge read at once the paths in its
+    field `paths`, or all paths if it names none."""
 
 
 class Window(Model):

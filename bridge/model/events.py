@@ -79,6 +79,9 @@ class Event(StrEnum):
     EVENTS_NOT_GRANTED = "events_not_granted"
     EVENTS_FAILED = "events_failed"
     VAULT_WATCH_FAILED = "vault_watch_failed"
+    VAULT_THROTTLED = "vault_throttled"
+    TRIGGERED = "triggered"
+    TRIGGER_UNREADABLE = "trigger_unreadable"
     HEALTH_NOT_SERVED = "health_not_served"
     OUTLET_FAILED = "outlet_failed"
     HTTP_LISTENING = "http_listening"
@@ -267,6 +270,13 @@ EVENTS: Mapping[Event, About] = {
     ),
     Event.VAULT_WATCH_FAILED: About(
         "error", "watching Vault met an unexpected error; it continues", ("error",)
+    ),
+    Event.VAULT_THROTTLED: About(
+        "warning", "Vault answered 429, so the bridge polls more slowly for a while", ("message",)
+    ),
+    Event.TRIGGERED: About("info", "`poll.trigger` was written", ("message",)),
+    Event.TRIGGER_UNREADABLE: About(
+        "warning", "`poll.trigger` cannot be read; polling continues", ("message",)
     ),
     Event.HEALTH_NOT_SERVED: About(
         "warning",

@@ -107,6 +107,14 @@ class StatusSettings:
     annotate: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class Trigger:
+    """The KV v2 path at which a write makes the bridge read other paths at once."""
+
+    mount: str
+    path: str
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VaultSettings:
     """How to reach Vault.
@@ -117,6 +125,7 @@ class VaultSettings:
         ca_file: PEM file of a private CA; empty for the system's.
         max_rps: Most requests per second.
         max_connections: Most connections by which Vault is watched at the same time.
+        trigger: ``poll.trigger``; None if there is none.
         ui_address: Where people reach Vault's own user interface; empty where it is not shown.
         custody: How custody tokens are created; None where each is a login of its own.
         transit: The key that the evidence is signed with; None where it is not signed.
@@ -129,6 +138,7 @@ class VaultSettings:
     ca_file: str = ""
     max_rps: float = 50.0
     max_connections: int = 4
+    trigger: Trigger | None = None
     custody: Custody | None = None
     ui_address: str = ""
     transit: TransitKey | None = None
@@ -256,8 +266,7 @@ class Settings:
         http: None where it shows nothing over HTTP.
         audit: None where no evidence is kept.
         notify: Who is told of what.
-        poll_interval: Seconds between two requests for one path of Vault; None for as often as
-            half of ``max_rps`` allows.
+        poll_interval: Seconds between two requests for one path of Vault; None for ``auto``.
     """
 
     vault: VaultSettings

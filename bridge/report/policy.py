@@ -93,6 +93,14 @@ def signing_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     )
 
 
+def trigger_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the rule for reading ``poll.trigger``, if there is a trigger."""
+    if vault.trigger is None:
+        return ()
+    place = f"{vault.trigger.mount}/data/{vault.trigger.path}"
+    return (Rule(place, ("read",), "see which paths to read at once"),)
+
+
 def token_role_rule(vault: VaultSettings) -> Rule | None:
     """Return the rule with which `check` reads the custody token role; None if there is no role."""
     if vault.custody is None:
@@ -140,6 +148,7 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     folders = {unit.folder: kind_of(unit.sources[0]) for unit in units_of(desired.sources)}
     for folder, kind in folders.items():
         rules += kind.folder_rules(folder) if folder else ()
+    rules += trigger_rules(vault)
     rules += needed_lease_rules(desired, vault)
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if needed_lease_rules(desired, vault) else None

@@ -15,7 +15,9 @@ BASE = "vault: {address: 'https://127.0.0.1:8200', auth: {method: token, token_f
 
 def docker(home, *arguments, **environ):
     environ |= {"HOME": str(home), "PATH": os.environ["PATH"]}
-    return subprocess.check_output(["docker", "context", *arguments], env=environ, text=True).strip()
+    return subprocess.check_output(
+        ["docker", "context", *arguments], env=environ, text=True
+    ).strip()
 
 
 def engine(home, more="", **environ):
