@@ -17,6 +17,7 @@ vault:
     secret_id_file: /run/secrets/secret_id
     # mount: approle
     # secret_id_wrapped: false  # the file holds a response-wrapping token: serves one start only
+    # secret_id_ttl: 32d        # what `policy --commands` writes to the role; 0s: no expiry
   # auth: {method: token, token_file: /run/secrets/vault_token}
   # auth: {method: jwt, jwt_file: /run/secrets/vault_jwt}     # role: ..., else the name of `policy`
   # auth: {method: cert, cert_file: /run/secrets/vault_cert, key_file: /run/secrets/vault_key}

@@ -391,7 +391,7 @@ def _auth(
             return TokenFile(at(auth.token_file))
         case schema.AuthAppRole():
             files = at(auth.role_id_file), at(auth.secret_id_file)
-            return AppRole(*files, auth.mount, auth.secret_id_wrapped)
+            return AppRole(*files, auth.mount, auth.secret_id_wrapped, auth.secret_id_ttl)
         case schema.AuthJwt():
             return JwtLogin(auth.role or policy, at(auth.jwt_file), auth.mount)
         case schema.AuthCert():

@@ -57,6 +57,9 @@ class AuthAppRole(Model):
     secret_id_wrapped: bool = False
     """The file holds a response-wrapping token of the secret id. It can be opened once, so it
     serves a single start of the bridge: for a first hand-over, not for a service that restarts."""
+    secret_id_ttl: Duration = 2764800.0
+    """Lifetime of new secret ids, which `policy --commands` and `init` write to the role. With
+    `0s` they do not expire."""
     mount: AuthMount = "approle"
     """Where the method is mounted."""
 

@@ -23,12 +23,14 @@ class AppRole:
     Attributes:
         mount: Where the auth method is mounted, ``approle`` by default.
         secret_id_wrapped: Whether ``secret_id_file`` holds a wrapping token instead.
+        secret_id_ttl: Seconds for which the role issues secret ids; 0 for no expiry.
     """
 
     role_id_file: str
     secret_id_file: str
     mount: str = "approle"
     secret_id_wrapped: bool = False
+    secret_id_ttl: float = 32 * 86400.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,9 +14,6 @@ from bridge.report.vault_writes import VaultWrite
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import units_of
 
-_IDS_END = {"secret_id_ttl": "768h"}
-"""32 days, the most that a mount allows by default. So a forgotten secret id ends by itself."""
-
 _TOKEN_ROLE = {
     "orphan": "true",
     "renewable": "true",
@@ -268,8 +265,14 @@ def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
         "token_no_default_policy": "true",
         "token_type": "service",
         **({"token_period": "24h"} if lasting else {"token_ttl": "20m"}),
-        **(_IDS_END if isinstance(vault.auth, AppRole) else {}),
+        **(_secret_id_ttl(vault.auth) if isinstance(vault.auth, AppRole) else {}),
     }
+
+
+def _secret_id_ttl(auth: AppRole) -> dict[str, str]:
+    seconds = int(-(-auth.secret_id_ttl // 1))  # rounded up, since 0 means no expiry
+    hours, rest = divmod(seconds, 3600)
+    return {"secret_id_ttl": f"{hours}h" if hours and not rest else f"{seconds}s"}
 
 
 def login_command(desired: Desired, vault: VaultSettings) -> str:
