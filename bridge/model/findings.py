@@ -48,6 +48,8 @@ _LACKS = "; its policy lacks:"
 
 def to_grant(*rules: Rule) -> str:
     """Return the lines that a policy lacks, as the end of a message."""
+    if problem := next((rule.problem for rule in rules if rule.problem), ""):
+        return f"; {problem}: use another name in Vault"
     return _LACKS + "".join(f"\n  {rule.hcl}" for rule in rules)
 
 

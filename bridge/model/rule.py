@@ -5,14 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from bridge import encode
+
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """What one API path must grant."""
+    """What one API path must grant.
+
+    Attributes:
+        parameters: The only parameters that a request may have; empty for any.
+        glob: Whether a ``*`` at the end of the path is meant as a wildcard.
+    """
 
     path: str
     capabilities: tuple[str, ...]
     why: str
+    parameters: tuple[str, ...] = ()
+    glob: bool = False
 
     def is_granted_by(self, capabilities: Iterable[str]) -> bool:
         """Return whether one of the capabilities that a token has on the path is enough."""
@@ -21,9 +30,27 @@ class Rule:
     @property
     def hcl(self) -> str:
         """Write it as a policy has it, on one line."""
-        listed = ", ".join(f'"{capability}"' for capability in self.capabilities)
-        path = self.path.replace("\\", "\\\\").replace('"', '\\"')
-        return f'path "{path}" {{ capabilities = [{listed}] }}'
+        body = f"capabilities = [{', '.join(map(encode.hcl, self.capabilities))}]"
+        if self.parameters:
+            allowed = ", ".join(f"{encode.hcl(name)} = []" for name in self.parameters)
+            body += f", allowed_parameters = {{ {allowed} }}"
+        return f"path {encode.hcl(self.path)} {{ {body} }}"
+
+    @property
+    def problem(self) -> str:
+        """Why no policy can grant exactly this path; empty if one can.
+
+        Vault looks for wildcards and templates after it has parsed the HCL, so no escape helps.
+        """
+        if self.path.endswith("*") and not self.glob:
+            cause = "Vault reads a `*` at the end as a wildcard"
+        elif "+" in self.path.split("/") or "+*" in self.path:
+            cause = "Vault reads this `+` as a wildcard"
+        elif "{{" in self.path or "}}" in self.path:
+            cause = "Vault reads `{{` and `}}` as a template"
+        else:
+            return ""
+        return f"no policy can grant exactly {encode.line(self.path)}, because {cause}"
 
 
 CAPABILITIES = Rule(

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from dataclasses import replace
 from typing import assert_never
 
+from bridge import encode
 from bridge.model.desired import Desired
 from bridge.model.rule import CAPABILITIES, Rule
 from bridge.model.settings import AppRole, CertLogin, JwtLogin, TokenFile, VaultSettings
 from bridge.model.source import Source
 from bridge.model.vault_names import CUSTODY, PIPELINE
+from bridge.report.policy_text import policy_text, split
 from bridge.report.vault_writes import VaultWrite
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import units_of
@@ -56,7 +58,11 @@ def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
 
 def rules_for(source: Source) -> tuple[Rule, ...]:
     """Return the rules for a source; the first one is only for reading versions."""
-    return kind_of(source).rules(source)
+    rules = kind_of(source).rules(source)
+    if "*" in str(source):
+        return rules
+    # No configured name has a `*`, so the kind has added it on purpose, as for a tree.
+    return tuple(replace(rule, glob=True) if rule.path.endswith("*") else rule for rule in rules)
 
 
 _CREATE = "auth/token/create/"
@@ -154,14 +160,42 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
 
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the policy, as ``vault policy write`` accepts it."""
-    name = vault.policy
-    lines = [f"# The least that vault-bridge needs for this configuration: the policy {name}."]
+    """Return the whole policy as one text, whatever its size. Raises ``NoPolicy``."""
+    return policy_text(_header(desired, vault.policy), rules_of(desired, vault))
+
+
+def policy_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return the policies of the bridge's token by name: one, unless that is too large for Vault.
+
+    Raises ``NoPolicy``.
+    """
+    rules = rules_of(desired, vault)
+    parts = split(rules)
+    if len(parts) > 1:
+        # A token from before the split has only the first part. It must still keep leases alive.
+        vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault)}
+        vital.update(creds_rules(desired), *(rules_for(s) for s in desired.sources if s.leased))
+        parts = split(tuple(sorted(rules, key=lambda rule: rule not in vital)))
+    names = [vault.policy, *(f"{vault.policy}.part-{n}" for n in range(2, len(parts) + 1))]
+    return {
+        name: policy_text(_header(desired, name), part)
+        for name, part in zip(names, parts, strict=True)
+    }
+
+
+def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return all policies that the bridge needs by name, including that of custody tokens."""
+    custody = custody_hcl(desired, vault)
+    return policy_parts(desired, vault) | ({custody_name(vault): custody} if custody else {})
+
+
+def _header(desired: Desired, name: str) -> list[str]:
     namespaces = sorted({source.namespace for source in desired.sources if source.namespace})
-    lines += [f"# It belongs into the namespace {namespace}." for namespace in namespaces]
-    lines += ["# `vault-bridge policy --commands` prints the commands that put it in place."]
-    lines += _aligned(rules_of(desired, vault))
-    return "\n".join(lines) + "\n"
+    return [
+        f"The least that vault-bridge needs for this configuration: the policy {name}.",
+        *(f"It belongs into the namespace {namespace}." for namespace in namespaces),
+        "`vault-bridge policy --commands` prints the commands that put it in place.",
+    ]
 
 
 def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
@@ -171,8 +205,8 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
     rules = dict.fromkeys((*creds_rules(desired), *theirs))
     if not rules or not vault.custody:
         return ""
-    head = f"# All that a custody token may do: the policy {custody_name(vault)}, on nothing else."
-    return "\n".join([head, *_aligned(rules)]) + "\n"
+    head = f"All that a custody token may do: the policy {custody_name(vault)}, on nothing else."
+    return policy_text([head], rules)
 
 
 def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
@@ -196,23 +230,28 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
         token_role_command(vault),
     )
     metas = (f"-metadata=bridge={desired.instance} -metadata=secret={s.name}" for s in leased)
+    create = encode.shell("vault", "token", "create", f"-role={vault.custody.token_role}")
     head = [
-        f"# All that a pipeline needs to write leased credentials: the policy {name}.",
-        *(f"#   {command}" for command in commands),
-        f"# It makes custody tokens by `vault token create -role={vault.custody.token_role}` with",
-        *(f"# {meta}" for meta in metas),
+        f"All that a pipeline needs to write leased credentials: the policy {name}.",
+        *(f"  {command}" for command in commands),
+        f"It makes custody tokens by `{create}` with",
+        *metas,
     ]
-    return "\n".join([*head, *_aligned(rules)]) + "\n"
+    return policy_text(head, rules)
 
 
 def commands(desired: Desired, vault: VaultSettings) -> tuple[str, ...]:
     """Return the commands that write the policy, and create a login with it."""
-    first = f"vault-bridge policy | vault policy write {vault.policy} -"
+    names = list(policy_parts(desired, vault))
+    first = (
+        f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
+        for n, name in enumerate(names, 1)
+    )
     login = login_command(desired, vault)
     if not creds_rules(desired) or vault.custody is None:
-        return first, login
+        return *first, login
     return (
-        first,
+        *first,
         f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -",
         token_role_command(vault),
         login,
@@ -225,10 +264,8 @@ def writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
     The roles of other methods are not included, since the configuration does not define who may use
     them.
     """
-    found = [VaultWrite.of(f"{_POLICIES}{vault.policy}", policy=policy_hcl(desired, vault))]
-    custody = custody_hcl(desired, vault)
-    if custody:
-        found.append(VaultWrite.of(f"{_POLICIES}{custody_name(vault)}", policy=custody))
+    named = policies(desired, vault)
+    found = [VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in named.items()]
     if vault.custody and creds_rules(desired):
         found.append(_token_role(vault))
     if isinstance(vault.auth, AppRole):
@@ -261,7 +298,7 @@ def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     # Each login of its own is a custody, which must not end.
     lasting = bool(creds_rules(desired)) and vault.custody is None
     return {
-        "token_policies": vault.policy,
+        "token_policies": ",".join(policy_parts(desired, vault)),
         "token_no_default_policy": "true",
         "token_type": "service",
         **({"token_period": "24h"} if lasting else {"token_ttl": "20m"}),
@@ -287,14 +324,8 @@ def login_command(desired: Desired, vault: VaultSettings) -> str:
         case CertLogin():
             more = {"certificate": "@ca.pem"}
         case TokenFile():
-            name = vault.policy
-            return f"vault token create -policy={name} -no-default-policy -orphan -period=24h"
+            named = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
+            return f"vault token create {named} -no-default-policy -orphan -period=24h"
         case _:
             assert_never(vault.auth)
     return VaultWrite.of(login_role(vault), **fields, **more).command
-
-
-def _aligned(rules: Iterable[Rule]) -> list[str]:
-    rules = tuple(rules)
-    width = max(len(rule.hcl) for rule in rules)
-    return [f"{rule.hcl:<{width}}  # {rule.why}" for rule in rules]

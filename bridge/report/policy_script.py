@@ -6,24 +6,29 @@ It never takes a role away from another bridge: that one would lose its rights a
 from __future__ import annotations
 
 from collections.abc import Iterator
-from shlex import quote
 
+from bridge import encode
 from bridge.model.desired import Desired
 from bridge.model.settings import AppRole, VaultSettings
 from bridge.model.vault_names import NAME, name_in_vault
 from bridge.report.policy import (
     creds_rules,
-    custody_hcl,
     custody_name,
     login_command,
     login_role,
-    policy_hcl,
+    policies,
     token_role_command,
 )
+from bridge.report.policy_text import NoPolicy
 
 _BIND = """\
 # Where the bridge's machines have fixed addresses, bind the login to them: add
 # secret_id_bound_cidrs=10.0.0.0/24 token_bound_cidrs=10.0.0.0/24 to the next command."""
+
+_SPLIT = (
+    "The policy has several parts, and a token gets its policies at login. If the number of parts"
+    " has changed, restart the bridge; with a token file, put the new token there."
+)
 
 _GUARD = """\
 # Nothing is written where one of the roles gives other policies, as that of another bridge does.
@@ -42,30 +47,37 @@ def script(desired: Desired, vault: VaultSettings) -> str:
     """Return the script, for somebody to review and then run.
 
     It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
-    the method if it is missing. It creates no secret id.
+    the method if it is missing. It creates no secret id. Raises ``NoPolicy``.
     """
-    named = {vault.policy: policy_hcl(desired, vault)}
-    named[custody_name(vault)] = custody_hcl(desired, vault)
-    policies = {name: hcl for name, hcl in named.items() if hcl}
+    named = policies(desired, vault)
     roles = dict(_roles(desired, vault))
+    for path in roles:
+        if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
+            raise NoPolicy(
+                f"the role {encode.line(path)} has a control character in its name",
+                hint="correct `vault.auth.role` or `vault.custody.token_role`",
+            )
     lines = [
         "# Review these commands, then run them with `sh` as an administrator of Vault.",
         f"# For the instance {desired.instance} they write",
-        *(f"#   the policy {name}" for name in policies),
-        *(f"#   the role {path}" for path in roles),
+        *(f"#   the policy {name}" for name in named),
+        *(encode.comment(f"  the role {path}") for path in roles),
         *former_name(desired.instance, vault),
         "set -eu",
     ]
     if vault.namespace:
-        lines.append(f"export VAULT_NAMESPACE={quote(vault.namespace)}")
+        lines.append(f"export VAULT_NAMESPACE={encode.shell(vault.namespace)}")
     if roles:
-        checks = (f"  check_role {quote(path)} {policy}" for path, policy in roles.items())
+        checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
-    for name, hcl in policies.items():
+    for name, hcl in named.items():
         lines += ["", f"vault policy write {name} - <<'HCL'", f"{hcl}HCL"]
     if vault.custody and creds_rules(desired):
         lines += ["", token_role_command(vault)]
-    return "\n".join([*lines, *_login(desired, vault)]) + "\n"
+    lines += _login(desired, vault)
+    if named.keys() - {vault.policy, custody_name(vault)}:
+        lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
+    return "\n".join(lines) + "\n"
 
 
 def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
@@ -84,12 +96,12 @@ def _login(desired: Desired, vault: VaultSettings) -> Iterator[str]:
         yield from ("", *([_BIND] if role else []), command)
         return
     mount = vault.auth.mount
-    yield from ("", f"vault read {quote(f'sys/auth/{mount}')} >/dev/null 2>&1 ||")
-    yield f"  vault auth enable -path={quote(mount)} approle"
+    yield from ("", f"vault read {encode.shell(f'sys/auth/{mount}')} >/dev/null 2>&1 ||")
+    yield f"  vault auth enable -path={encode.shell(mount)} approle"
     yield from ("", _BIND, command, "")
     yield "# Then give the bridge its login, in the files or Docker secrets that it reads:"
-    yield f"#   vault read -field=role_id {role}/role-id"
-    yield f"#   vault write -f -field=secret_id {role}/secret-id"
+    yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")
+    yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
 
 
 def former_name(instance: str, vault: VaultSettings) -> Iterator[str]:

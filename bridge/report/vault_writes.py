@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from bridge import encode
 from bridge.keys.durations import duration
 
 
@@ -29,7 +29,7 @@ class VaultWrite:
     @property
     def command(self) -> str:
         """Return it as a command."""
-        return shlex.join(["vault", "write", self.path, *(f"{k}={v}" for k, v in self.fields)])
+        return encode.shell("vault", "write", self.path, *(f"{k}={v}" for k, v in self.fields))
 
     def differing(self, found: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the fields that have another value in Vault."""
@@ -41,7 +41,7 @@ def _is(wanted: str, found: object) -> bool:
     if isinstance(found, bool):
         return wanted == str(found).lower()
     if isinstance(found, list):
-        return wanted.split(",") == found
+        return sorted(wanted.split(",")) == sorted(map(str, found))
     if isinstance(found, int):
         return duration(wanted) == found
     return wanted == found
