@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol, TextIO, cast
 
+from bridge import encode
 from bridge.model.events import RECORDED_ONLY
 
 
@@ -161,12 +162,18 @@ def _render(in_words: bool, colours: bool) -> list[Any]:
         plain = structlog.dev.plain_traceback
         return [
             _without_records,
+            _for_terminal,
             structlog.dev.ConsoleRenderer(colors=colours, exception_formatter=plain),
         ]
     return [
         structlog.processors.format_exc_info,
-        structlog.processors.JSONRenderer(ensure_ascii=False),
+        structlog.processors.JSONRenderer(lambda line, **_: encode.json_text(line)),
     ]
+
+
+def _for_terminal(_logger: object, _method: str, line: Any) -> Any:
+    """Spell out control characters: structlog quotes only strings with spaces or quotes."""
+    return {key: encode.line(v) if isinstance(v, str) else v for key, v in line.items()}
 
 
 def _without_records(_logger: object, _method: str, line: Any) -> Any:

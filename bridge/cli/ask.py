@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from bridge import encode
 from bridge.cli.complete import configured, unmapped
 from bridge.cli.option_values import seconds, version_or_name
+from bridge.cli.output import say
 from bridge.cli.shared import OptionalValue, Options, command, print_json
 from bridge.errors import ConfigError, Exit
 from bridge.model.until import Until
@@ -91,11 +93,11 @@ def _asking(
             operator = Operator(swarm, desired, by=this_account())
             asked = ask(operator, **given)
             if not options.as_json:
-                click.echo(asked)
+                say(asked)
             code = None
             try:
                 if wait and configuration is None:
-                    click.echo("Not waited for: that needs the whole configuration.", err=True)
+                    say("Not waited for: that needs the whole configuration.", err=True)
                     code = Exit.USAGE
                 elif wait and configuration:
                     until = Until(wait) if isinstance(wait, str) else Until.ROLLED
@@ -109,7 +111,7 @@ def _asking(
                 if options.as_json:
                     print_json({"asked": asked, "done": done})
                 elif done:
-                    click.echo("Done.")
+                    say("Done.")
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(write), ask)
@@ -132,7 +134,7 @@ def _load(
         if not urgent:
             raise
         part = load_swarm(options.config, os.environ, mistakes)
-        click.echo(f"{mistakes}\nThis command does without the rest of the file.", err=True)
+        say(f"{mistakes}\nThis command does without the rest of the file.", err=True)
         return None, Desired(instance=part.instance, secrets=()), part.docker
     return configuration, configuration.desired, configuration.settings.docker
 
@@ -156,7 +158,7 @@ def _follow(
 
     screen = options.screen(only=name)
     screen.configure(configuration)
-    tell = _quiet if options.as_json else screen.wait_for if screen.live else click.echo
+    tell = _quiet if options.as_json else screen.wait_for if screen.live else say
     with closing(screen):
         return follow(
             swarm,
@@ -179,7 +181,7 @@ def _judge(options: Options, plan: Plan, name: str, *, back: bool) -> Exit:
     code = exit_code(ended)
     if code != Exit.DONE and not options.as_json:
         for line in words_of(*ended.conditions, holds=ended.holds):
-            click.echo(line, err=True)
+            say(encode.line(line), err=True)
     return code
 
 

@@ -8,12 +8,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from rich.cells import cell_len
-from rich.console import Console
 from rich.control import Control
 from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
+from bridge.encode.console import TextConsole
 from bridge.report.colours import DONE, HELD
 from bridge.report.live_lines import live_lines, name_width, roll_line
 from bridge.report.rows import print_words
@@ -58,7 +58,7 @@ class Screen:
         self._waits = first
         self._only = only
         self._instance = ""
-        self._console = Console(stderr=True, highlight=False, markup=False)
+        self._console = TextConsole(stderr=True)
         self._changing: Live | None = None
         self._has_printed = False
         self._lengths: list[int] = []

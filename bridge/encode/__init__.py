@@ -36,15 +36,13 @@ _MARKUP = re.compile(
     r"""
     [\\`*\[\]|~$\#]
     | (?<![^\W_])_ | _(?![^\W_])          # within a word, `_` is no emphasis
-    | ^[-+=:] | !\Z                       # lists and rules; `!` before a link of the caller's
+    | ^[-+=:>] | !\Z                      # lists, rules, quotes; `!` before a link of the caller's
     | (?<!\w)@ | (?<=www)\. | :(?=//)     # mentions and automatic links
     | (?<!\d):(?=[\w+-]+:)                # emoji, but not a time of day
     """,
     re.VERBOSE | re.IGNORECASE,
 )
-_ENTITIES = str.maketrans(
-    {"&": "&amp;", "<": "&lt;", ">": "&gt;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
-)
+_ENTITIES = str.maketrans({"&": "&amp;", "<": "&lt;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"})
 
 
 def markdown(text: str) -> str:

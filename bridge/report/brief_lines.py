@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from bridge import encode
 from bridge.model.events import EVENTS, EVERY_LINE, Event
 from bridge.model.reasons import Reason
 from bridge.report.remedies import remedy
@@ -79,7 +80,7 @@ def _sentence(event: Event, line: Mapping[str, Any], kinds: Mapping[str, str]) -
     more = [str(line["reason"])] if line.get("reason") else []
     more += [f"{key} {line[key]}" for key in line if key not in _SAID]
     mark = "" if line["level"] == "info" else "! "
-    told = f"{mark}{words}" + (f" ({', '.join(more)})" if more else "")
+    told = encode.line(f"{mark}{words}" + (f" ({', '.join(more)})" if more else ""))
     what = ""
     if event in _TO_DO and line.get("secret"):
         reason, name = Reason(line["reason"]), str(line["secret"])

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable
 
 from rich.console import Console
 from rich.text import Text
 
+from bridge import encode
 from bridge.model.findings import Finding, Level, lacks_rights
 from bridge.report.colours import FAILED, HELD
 from bridge.report.rows import counted, wrapped
@@ -31,11 +33,11 @@ def print_findings(findings: Iterable[Finding], console: Console) -> None:
     """
     findings = sorted(findings, key=lambda finding: list(Level).index(finding.level))
     for finding in findings:
-        head, *verbatim = finding.message.split("\n")
+        head, *verbatim = map(encode.line, re.split(r"\n(?= )", finding.message))
         place = (
             "{}:{}: ".format(*finding.place) if finding.place and finding.level != Level.OK else ""
         )
-        words = f"{place}{finding.where}: {head}"
+        words = encode.line(f"{place}{finding.where}: {head}")
         first, *rest = wrapped(words, console.width - _WIDTH) if console.is_terminal else [words]
         gap = " " * (_WIDTH - len(finding.level))
         _print(Text.assemble((finding.level, _STYLES[finding.level]), gap, first), console)

@@ -9,6 +9,7 @@ from typing import Any
 from rich.console import Console
 
 from bridge.decide.ahead import is_change
+from bridge.encode import markdown, markdown_code
 from bridge.model.actions import Action
 from bridge.model.changes import Change, ChangeKind, Forecast, Move
 from bridge.model.conditions import Hold, ServiceCondition
@@ -76,7 +77,10 @@ def in_waves(forecast: Forecast) -> str:
 
 
 def _nothing(forecast: Forecast) -> str:
-    if forecast.notices:
+    """Return the last line of a plan without changes."""
+    if summary(forecast):
+        return f"No changes: {summary(forecast)}."
+    if forecast.notices or any(c.state != State.SYNCED for c in forecast.conditions):
         return "No changes."
     secrets = len(forecast.conditions)
     services = {s.name for c in forecast.conditions for s in c.services}
@@ -247,7 +251,7 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     if forecast.changes:
         lines += ["| | what | change | why |", "| --- | --- | --- | --- |"]
     for row, why in _markdown_rows(forecast.changes):
-        lines.append(f"| {row.mark} | `{row.name}` | {_cell(row.words)} | {_cell(why)} |")
+        lines.append(f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |")
     lines += [""] if forecast.changes else []
     for title, found in (
         ("Under way", (*_service_rows(forecast.under_way, forecast), *_waiting_rows(forecast))),
@@ -257,7 +261,7 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     ):
         rows = [row for row in found if row.name]
         lines += [f"**{title}**", ""] if rows else []
-        lines += [f"- `{row.name}`: {row.words}" for row in rows]
+        lines += [f"- {markdown_code(row.name)}: {markdown(row.words)}" for row in rows]
         lines += [""] if rows else []
     more = [in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast)]
     lines += [line for line in more if line] or ([] if forecast.changes else [_nothing(forecast)])
@@ -275,10 +279,6 @@ def _markdown_rows(changes: Iterable[Change]) -> Iterator[tuple[Row, str]]:
     if len(rolls) > MANY:
         for row in _summed_rows(rolls):
             yield row, str(rolls[0].reason)
-
-
-def _cell(text: str) -> str:
-    return text.replace("|", "\\|").replace("\n", " ")
 
 
 # --- for programs ---------------------------------------------------------------------------------

@@ -15,6 +15,9 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from bridge import encode
+from bridge.encode.console import TextConsole
+
 _WIDEST = 40
 """Largest width of the column with names."""
 
@@ -36,7 +39,7 @@ class Row:
 
 def print_rows(rows: Iterable[Row], console: Console) -> None:
     """Print one line for each row; without a terminal, lines are neither wrapped nor cut."""
-    rows = list(rows)
+    rows = [Row(r.mark, encode.line(r.name), encode.line(r.words), r.style) for r in rows]
     if not rows:
         return
     width = max(len(row.name) for row in rows if len(row.name) <= _WIDEST or row is rows[0])
@@ -75,7 +78,7 @@ def print_table(table: Table, console: Console, spare: Iterable[str] = ()) -> No
         console.print(table)
         console.width = width
         return
-    wide = Console(file=io.StringIO(), width=_PIPED, highlight=False, markup=False)
+    wide = TextConsole(file=io.StringIO(), width=_PIPED)
     with wide.capture() as captured:
         wide.print(table)
     for line in captured.get().splitlines():
@@ -104,6 +107,7 @@ def print_words(text: str, console: Console, *, style: str = "") -> None:
     Further lines are indented a bit more than the first. Without a terminal, the line is not
     wrapped.
     """
+    text = encode.line(text)
     if not console.is_terminal:
         console.print(Text(text, style=style), soft_wrap=True)
         return
