@@ -12,6 +12,7 @@ from typing import Any, Generic, TypeVar
 
 from bridge.errors import BridgeError, Exit
 from bridge.model.events import Event
+from bridge.runtime.text_files import pem_path, read_text
 
 _T = TypeVar("_T")
 
@@ -71,7 +72,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(cert_file, key_file, password=_no_password)
+        context.load_cert_chain(pem_path(cert_file), pem_path(key_file), password=_no_password)
     except FileNotFoundError:
         gone = next((name for name in (cert_file, key_file) if not Path(name).exists()), cert_file)
         raise BadWebFile(f"{gone} is not there", hint=_TLS_HINT) from None
@@ -105,7 +106,7 @@ class Token:
 
     def __init__(self, file: str) -> None:
         try:
-            content = Path(file).read_bytes().strip()
+            content = read_text(file).strip().encode()
         except OSError as error:
             raise BadWebFile(f"cannot read {file} ({error.strerror})", hint=_TOKEN_HINT) from None
         if not content:

@@ -10,8 +10,7 @@ import os
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 from click.shell_completion import CompletionItem, get_completion_class
@@ -87,23 +86,11 @@ def _configured(file: str) -> Iterator[str]:
 
     Names of a tree are in no file. If there is a tree, they come from the swarm.
     """
-    import glob
+    from bridge.config.include import read_whole
 
-    import yaml
-
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-
-    def read(path: str) -> dict[str, Any]:
-        return yaml.load(Path(path).read_bytes(), loader) or {}  # noqa: S506 - both are safe ones
-
-    whole = read(file)
-    place = Path(file).parent
-    patterns = [str(place / Path(each).expanduser()) for each in whole.get("include") or ()]
-    files = [f for each in patterns for f in glob.glob(each, recursive=True)]  # noqa: PTH207
-    parts = [whole, *map(read, files)]
-    for part in parts:
-        yield from part.get("secrets") or ()
-    if any(part.get("trees") for part in parts):
+    data = read_whole(file).data
+    yield from data.get("secrets") or ()
+    if data.get("trees"):
         yield from _mirrored(_loaded(file))
 
 

@@ -29,12 +29,12 @@ def show(options: Options, *, resolved: bool) -> None:
     It contains everything that `include` names, and `defaults` at each secret. Use it for a stack,
     since a Docker config is a single file.
     """
-    from bridge.config.one_file import one_file, written
+    from bridge.config.one_file import for_json, one_file, written
 
     options.load()
     whole = one_file(options.config, os.environ if resolved else None)
     if options.as_json:
-        print_json(whole)
+        print_json(for_json(whole))
     else:
         click.echo(written(whole), nl=False)
 

@@ -8,8 +8,8 @@ from typing import Any
 from pydantic import ValidationError
 
 from bridge.config.editor_schema import keys_at
-from bridge.config.plain_yaml import Key
 from bridge.config.yaml_file import Source
+from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
 from bridge.model.near import nearest
 

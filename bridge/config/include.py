@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from bridge.config.plain_yaml import Key
 from bridge.config.yaml_file import Source, read
-from bridge.errors import ConfigError
+from bridge.config.yaml_parser import MAX_VALUES, Key
+from bridge.errors import ConfigError, Problem
 
 _MAY_HAVE = ("secrets", "trees")
 
@@ -47,10 +47,14 @@ def read_whole(file: str) -> Source:
 
 def _files(folder: Path, pattern: str) -> Iterator[Path]:
     """Yield the files that a pattern means, sorted; hidden ones only where it names them."""
-    whole = str(folder / os.path.expanduser(pattern))  # noqa: PTH111 - as for all other files
-    for name in sorted(glob.glob(whole, recursive=True)):  # noqa: PTH207 - it takes whole paths
-        if not Path(name).is_dir():
-            yield Path(name)
+    pattern = os.path.expanduser(pattern)  # noqa: PTH111 - as for all other files
+    # The folder is no part of the pattern: its name may contain `[` or `*`.
+    names = glob.glob(pattern, root_dir=folder, recursive=True)  # noqa: PTH207 - may be absolute
+    if not names and os.path.isfile(folder / pattern):  # noqa: PTH113 - never raises
+        names = [pattern]
+    for name in sorted(names):
+        if not (folder / name).is_dir():
+            yield folder / name
 
 
 def _add(whole: Source, file: str) -> None:
@@ -59,6 +63,10 @@ def _add(whole: Source, file: str) -> None:
     except ConfigError as error:
         whole.problems += error.problems
         return
+    whole.values += part.values
+    if whole.values > MAX_VALUES:
+        message = f"with this file the configuration exceeds the limit of {MAX_VALUES:,} values"
+        raise ConfigError((Problem(file, 0, "", message),))
     _drop_extensions(part.data)
     whole.problems += part.problems
     for key, found in part.data.items():

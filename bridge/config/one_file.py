@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, cast
 
-import yaml
-
 from bridge.config.defaults import fill_in
 from bridge.config.editor_schema import json_schema
 from bridge.config.include import read_whole
 from bridge.config.load import fill_from
+from bridge.encode.yaml import Dumper, dump
 from bridge.keys.written import WrittenInt
 
 Json = dict[str, Any]
@@ -74,7 +73,7 @@ def _meant(value: Any, node: Json, known: Json) -> Json:
     return node
 
 
-class _Dumper(yaml.SafeDumper):
+class _Dumper(Dumper):
     """Writes numbers as they were written: ``0400`` stays octal."""
 
 
@@ -85,4 +84,13 @@ _Dumper.add_representer(
 
 def written(data: Json) -> str:
     """Return it as YAML."""
-    return yaml.dump(data, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=100)
+    return dump(data, dumper=_Dumper)
+
+
+def for_json(value: Any, key: str = "") -> Any:
+    """Return it with file modes as text, since JSON has no octal numbers."""
+    if isinstance(value, dict):
+        return {name: for_json(each, name) for name, each in value.items()}
+    if isinstance(value, list):
+        return [for_json(each) for each in value]
+    return value.text if key == "mode" and isinstance(value, WrittenInt) else value

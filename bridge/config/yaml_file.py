@@ -1,19 +1,21 @@
 """A YAML file as plain data that knows on which line each key stands.
 
-PyYAML takes the last of two equal keys without a word and drops the lines; both matter here. A file
-without mistakes is read by libyaml (``plain_yaml``), and its lines are found when one is asked for.
+The lines take more memory than the data, so they are found when the first one is asked for.
 """
 
 from __future__ import annotations
 
+import json
+import re
+import unicodedata
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 import yaml
 
-from bridge.config.plain_yaml import Key, read_plain, scalar
+from bridge.config.yaml_parser import BRACES, Key, Parser, Refused
 from bridge.errors import ConfigError, Problem
+from bridge.runtime.text_files import NotText, read_text
 
 
 @dataclass(slots=True, kw_only=True)
@@ -24,10 +26,12 @@ class Source:
         file: The path as the user gave it.
         data: Mappings, lists and scalars; whole numbers are ``WrittenInt``.
         problems: Duplicate keys and keys that are not text.
-        text: The file, where it is plain, so that its lines can be found.
+        text: The file, so that its lines can be found.
         lines: The line of each key and list item, counted from 1, as far as they were found.
         elsewhere: What stands in another file: by its key here, that file and its key there.
         unmatched: Keys of patterns in ``include`` that no file matches.
+        as_text: Whether scalars were kept as they are written.
+        values: How many mappings, lists and scalars were read.
     """
 
     file: str
@@ -37,6 +41,8 @@ class Source:
     lines: dict[Key, int] = field(default_factory=dict)
     elsewhere: dict[Key, tuple[Source, Key]] = field(default_factory=dict)
     unmatched: list[Key] = field(default_factory=list)
+    as_text: bool = False
+    values: int = 0
 
     def origin(self, key: Key) -> tuple[Source, Key]:
         """Return the file that a key stands in, and the key as it is there."""
@@ -46,7 +52,7 @@ class Source:
     def line(self, key: Key) -> int:
         """Return the line of a key, or of the nearest one above it that is there."""
         if not self.lines and self.text:
-            read_plain(self.text, self.lines)
+            Parser(self.text, as_text=self.as_text, lines=self.lines).document()
         while key and key not in self.lines:
             key = key[:-1]
         return self.lines.get(key, 1 if key else 0)
@@ -73,6 +79,8 @@ class Source:
     def problem(self, key: Key, message: str) -> Problem:
         """Name a mistake at a key."""
         source, own = self.origin(key)
+        if own and (found := _invisible_in(str(own[-1]))):
+            message = f"the key has {found}; {message}"
         return Problem(source.file, source.line(own), dotted(own), message)
 
 
@@ -91,107 +99,81 @@ def read(file: str) -> Source:
         ConfigError: It cannot be read or is not YAML. Other mistakes are in ``problems``.
     """
     try:
-        text = Path(file).read_text(encoding="utf-8")
-    except UnicodeDecodeError:
-        raise ConfigError((Problem(file, 0, "", "it is not text in UTF-8"),)) from None
+        text = read_text(file)
     except OSError as error:
-        message = f"cannot be read ({error.strerror}): name the file with -c or $BRIDGE_CONFIG"
-        raise ConfigError((Problem(file, 0, "", message),)) from None
-    plain = read_plain(text)
-    return read_any(file, text) if plain is None else Source(file=file, data=plain, text=text)
+        hint = "" if isinstance(error, NotText) else ": name the file with -c or $BRIDGE_CONFIG"
+        problem = Problem(file, 0, "", f"cannot be read ({error.strerror}){hint}")
+        raise ConfigError((problem,)) from None
+    return read_any(file, text)
 
 
-def read_any(file: str, text: str) -> Source:
-    """Read any YAML, by PyYAML's own loader; otherwise as ``read``."""
-    source = Source(file=file)
+def read_any(file: str, text: str, *, as_text: bool = False) -> Source:
+    """Parse the text of a file; otherwise as ``read``. For ``as_text`` see ``Parser``."""
+    text = _without_surrogate_pairs(text)
     try:
-        loader = yaml.SafeLoader(text)
-        root = loader.get_single_node()
-        if isinstance(root, yaml.MappingNode):
-            source.data = _Reader(loader, source).value(root, ())
-        elif root is not None:
-            message = "a mapping is needed: keys such as `vault:` and `secrets:`"
-            source.problems.append(Problem(file, 1, "", message))
-    except yaml.MarkedYAMLError as error:
-        mark = error.problem_mark or error.context_mark
-        line = mark.line + 1 if mark else 0
-        raise ConfigError((Problem(file, line, "", _not_yaml(error, text, line)),)) from None
-    except RecursionError:
-        raise ConfigError((Problem(file, 0, "", "it is nested too deeply"),)) from None
-    except (yaml.YAMLError, ValueError):
-        raise ConfigError((Problem(file, 0, "", "not YAML: it cannot be parsed"),)) from None
+        parser = Parser(text, as_text=as_text)
+        data = parser.document()
+    except (Refused, yaml.YAMLError) as error:
+        line, message = error.args if isinstance(error, Refused) else _not_yaml(error, text)
+        raise ConfigError((Problem(file, line, "", message),)) from None
+    source = Source(file=file, text=text, as_text=as_text, values=parser.values)
+    source.problems += (Problem(file, line, dotted(key), why) for line, key, why in parser.problems)
+    if isinstance(data, dict):
+        source.data = data
+    elif data is not None:
+        first = "services" if as_text else "vault"
+        message = f"a mapping is needed: keys such as `{first}:` and `secrets:`"
+        source.problems.append(Problem(file, 1, "", message))
     return source
 
 
-_BRACES = (
-    "text with `{{` goes in quotes that it does not have in it, or below `|-` into lines of its own"
-)
+_JSON_ESCAPE = re.compile(r"\\\\|(\\u[dD][89abAB]..\\u[dD][c-fC-F]..)")
 
 
-def _not_yaml(error: yaml.MarkedYAMLError, text: str, line: int) -> str:
-    """Return a problem with its place, and what to write where the line shows what was meant."""
-    problem = error.problem or "it cannot be parsed"
-    if repr("\t") in problem:
-        return "not YAML: a tab stands where YAML takes spaces only"
-    written = "".join(text.splitlines()[max(0, line - 1) : line])
-    meant = _BRACES if "{{" in written else ""
-    return "; ".join(filter(None, (f"not YAML: {_without_quotes(problem)}", meant)))
+def _without_surrogate_pairs(text: str) -> str:
+    """Replace the one escape of a JSON file that YAML lacks, that of a character above U+FFFF."""
+    if not any(match[1] for match in _JSON_ESCAPE.finditer(text)):
+        return text
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        return text
+    return _JSON_ESCAPE.sub(lambda m: json.loads(f'"{m[1]}"') if m[1] else m[0], text)
+
+
+def _not_yaml(error: yaml.YAMLError, text: str) -> tuple[int, str]:
+    """Return the line and a message, with what to write where the line shows what was meant."""
+    if isinstance(error, yaml.MarkedYAMLError):
+        mark = error.problem_mark or error.context_mark
+        line, problem = mark.line + 1 if mark else 0, error.problem or "it cannot be parsed"
+    else:
+        found = yaml.reader.Reader.NON_PRINTABLE.search(text)
+        line = text.count("\n", 0, found.start()) + 1 if found else 0
+        problem = "control characters are not allowed"
+    written = "".join(text.split("\n", line)[max(0, line - 1) : line])
+    if re.match(r"[ -]*\t", written) or repr("\t") in problem:
+        return line, "not YAML: a tab stands where YAML takes spaces only"
+    message = f"not YAML: {_without_quotes(problem)}"
+    if invisible := _invisible_in(written.replace("\t", " ")):
+        return line, f"{message}; the line has {invisible}"
+    return line, f"{message}; {BRACES}" if "{{" in written else message
+
+
+_BLANK = re.compile("[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
+"""Characters that count as printable and show nothing."""
+
+
+def _invisible_in(text: str) -> str:
+    """Name the first invisible character of a text; empty if it has none."""
+    for letter in text:
+        if not letter.isprintable() or _BLANK.match(letter):
+            name = unicodedata.name(letter, "control character")
+            return f"the invisible character U+{ord(letter):04X} ({name})"
+    return ""
 
 
 def _without_quotes(problem: str) -> str:
     """Drop what PyYAML quotes from the file: it may be part of a credential."""
+    if problem.startswith(("did not find expected", "could not find expected")):
+        return problem  # quotes YAML's own punctuation
     return problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
-
-
-class _Reader:
-    def __init__(self, loader: yaml.SafeLoader, source: Source) -> None:
-        self._loader = loader
-        self._source = source
-        self._open: set[int] = set()
-
-    def value(self, node: yaml.Node, at: Key) -> Any:
-        if id(node) in self._open:
-            self._source.problems.append(self._source.problem(at, "it contains itself"))
-            return None
-        self._open.add(id(node))
-        try:
-            if isinstance(node, yaml.MappingNode):
-                return self._mapping(node, at)
-            if isinstance(node, yaml.SequenceNode):
-                return [self._item(child, (*at, i)) for i, child in enumerate(node.value)]
-            return scalar(self._loader, node)
-        finally:
-            self._open.discard(id(node))
-
-    def _item(self, node: yaml.Node, at: Key) -> Any:
-        self._source.lines[at] = node.start_mark.line + 1
-        return self.value(node, at)
-
-    def _mapping(self, node: yaml.MappingNode, at: Key) -> dict[str, Any]:
-        self._refuse_duplicates(node, at)
-        self._loader.flatten_mapping(node)
-        read: dict[str, Any] = {}
-        for key_node, value_node in node.value:
-            line = key_node.start_mark.line + 1
-            key = scalar(self._loader, key_node) if isinstance(key_node, yaml.ScalarNode) else None
-            if not isinstance(key, str):
-                message = "a key that is not text; put it in quotes"
-                if isinstance(key_node, yaml.MappingNode):
-                    message = _BRACES
-                self._source.problems.append(Problem(self._source.file, line, dotted(at), message))
-                continue
-            self._source.lines[(*at, key)] = line
-            read[key] = self.value(value_node, (*at, key))
-        return read
-
-    def _refuse_duplicates(self, node: yaml.MappingNode, at: Key) -> None:
-        """Before merge keys (``<<``) are resolved: overriding a merged key is what they are for."""
-        first: dict[str, int] = {}
-        for key_node, _ in node.value:
-            if isinstance(key_node, yaml.ScalarNode):
-                line = key_node.start_mark.line + 1
-                if key_node.value in first:
-                    message = f"given twice, also in line {first[key_node.value]}"
-                    key = dotted((*at, key_node.value))
-                    self._source.problems.append(Problem(self._source.file, line, key, message))
-                first.setdefault(key_node.value, line)

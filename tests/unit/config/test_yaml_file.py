@@ -1,58 +1,26 @@
-"""What libyaml reads is what PyYAML's own loader reads, line by line; the rest is left to that."""
+"""The YAML reader agrees with PyYAML's loader, knows the lines, and keeps its limits."""
 
 from __future__ import annotations
 
-import functools
+import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
+from click.testing import CliRunner
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from bridge.config import load, plain_yaml
-from bridge.config.plain_yaml import Key, read_plain
+from bridge.cli import cli
+from bridge.config import include, load, yaml_parser
 from bridge.config.yaml_file import read, read_any
 from bridge.errors import ConfigError
-from bridge.keys.written import WrittenInt
 from tests.support.lab import ROOT
 
 _EXAMPLE = (ROOT / "config" / "bridge.example.yaml").read_text()
-
-pytestmark = pytest.mark.skipif(
-    not yaml.__with_libyaml__, reason="PyYAML was built without libyaml here"
-)
-
-
-def whole(value: Any) -> Any:
-    """Return a value with its type at each place, and how its numbers are written."""
-    match value:
-        case dict():
-            return {key: whole(each) for key, each in value.items()}
-        case list():
-            return [whole(each) for each in value]
-        case WrittenInt():
-            return int(value), value.text
-        case float():
-            return repr(value)
-        case _:
-            return type(value), value
-
-
-def both_agree(text: str) -> bool:
-    """Compare both readers; returns whether libyaml's was asked and has read it."""
-    lines: dict[Key, int] = {}
-    plain = read_plain(text, lines)
-    if plain is None:
-        return False
-    by_python = read_any("f", text)
-    assert by_python.problems == []
-    assert whole(plain) == whole(by_python.data)
-    assert lines == by_python.lines
-    assert read_plain(text) == plain
-    return True
-
+_VAULT = "vault: {address: 'https://v:8200', auth: {method: token, token_file: t}}\n"
+_SECRET = "secrets:\n  db:\n    kv: {mount: secret, path: db, field: v}\n"
 
 _WORDS = st.sampled_from(
     [
@@ -83,7 +51,7 @@ def test_files_that_were_written_by_a_library(
     text = yaml.safe_dump(
         data, default_flow_style=flow, default_style=style, width=width, allow_unicode=True
     )
-    both_agree(text.replace("\n", newline))
+    assert read_any("f", text.replace("\n", newline)).data == data
 
 
 _PIECES = st.sampled_from(
@@ -132,56 +100,87 @@ _ROWS = st.lists(st.tuples(st.integers(0, 2), st.lists(_PIECES, max_size=5)), ma
 @example("a: {b: c}\n\n\n")
 @example("a: b\n...\n# end")
 @example("%YAML 1.1\n---\na: b\n")
-def test_files_of_any_kind(text: str) -> None:
+def test_any_text_is_refused_or_read_as_pyyaml_reads_it(text: str) -> None:
     try:
-        both_agree(text)
-    except ConfigError as error:
-        raise AssertionError(f"libyaml reads what PyYAML's loader refuses: {error}") from None
-
-
-@functools.cache
-def _lines_of_example() -> tuple[str, ...]:
-    return tuple(_EXAMPLE.splitlines(keepends=True))
-
-
-@given(st.data())
-def test_a_file_in_which_something_was_broken(data: st.DataObject) -> None:
-    lines = list(_lines_of_example())
-    for _ in range(data.draw(st.integers(1, 3))):
-        at = data.draw(st.integers(0, len(lines) - 1))
-        column = data.draw(st.integers(0, len(lines[at])))
-        cut = data.draw(st.integers(0, 2))
-        piece = data.draw(_PIECES | st.just(""))
-        lines[at] = lines[at][:column] + piece + lines[at][column + cut :]
-    try:
-        both_agree("".join(lines))
-    except ConfigError as error:
-        raise AssertionError(f"libyaml reads what PyYAML's loader refuses: {error}") from None
+        source = read_any("f", text)
+        expected = yaml.load(text, yaml.CSafeLoader)
+    except (ConfigError, yaml.YAMLError):
+        return
+    assert source.problems or source.data == (expected or {})
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        "a: &x 1\nb: *x\n",
-        "a: {<<: {b: 1}}\n",
-        "a: !!str 1\n",
-        "a: 1\na: 2\n",
-        "1: a\n",
-        "{a: b}: c\n",
-        "- a\n",
-        "",
-        "a: 1\n---\nb: 2\n",
-        "a:\tb\n",
-        "a: [b?]\n",
-        "a: [",
+        "x-a: &a {replicas: 1}\nx-b: &b {<<: *a, replicas: 2}\nx-c: *b",
+        "a: &a {k: 1}\nb: &b {k: 2, j: 2}\nc: {j: 3, <<: [*a, *b]}",
+        "a: &a key\n*a : [&l [*a], *l]\n'<<': 1",
+        "a: {<<: &a {k: !!str 1}}\nb: *a",
     ],
 )
-def test_what_is_not_plain_is_left_to_the_other_reader(text: str) -> None:
-    assert read_plain(text) is None
+def test_anchors_and_merge_keys(text):
+    source = read_any("f", text)
+    assert (source.problems, source.data) == ([], yaml.safe_load(text))
 
 
-def test_the_example_is_plain_and_its_lines_are_found_when_one_is_asked_for() -> None:
-    assert both_agree(_EXAMPLE)
+def test_an_alias_is_a_copy_with_the_lines_of_its_anchor():
+    source = read_any("f", "a: &a\n  k: [1]\n  j: 1\nb: &b\n  j: 2\n  <<: *a\nc: *b\n---\n")
+    assert source.data["c"]["k"] is not source.data["a"]["k"]
+    assert [source.line(key) for key in [("c",), ("c", "k", 0), ("c", "j")]] == [7, 2, 5]
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("poll\u200b: {}", r":2: .* U\+200B \(ZERO WIDTH SPACE\)"),
+        (_SECRET.replace("db:", "db\ufe0f:"), r":3: .* U\+FE0F"),
+        ("poll:\n\xa0\xa0interval: 1s", r":3: .*NO-BREAK SPACE"),
+        ("a: é\x1b", r":2: .* U\+001B"),
+        ("poll:\n\tinterval: 1s", ":3: not YAML: a tab"),
+        ("a: &a [*a]", ":2: it contains itself"),
+        ("a: {<<: {k: 1}, <<: {k: 2}}", ":2: a.<<: given twice"),
+        ("a: {<<: 1}", ":2: .*takes a mapping"),
+        ("a: 2024-13-45", ":2: .*invalid date"),
+        ("---\npoll: {}", ":3: a second YAML document"),
+    ],
+)
+def test_a_mistake_is_named_with_its_line(tmp_path, text, said):
+    (tmp_path / "bridge.yaml").write_text(_VAULT + text)
+    with pytest.raises(ConfigError, match=said):
+        load(str(tmp_path / "bridge.yaml"), {})
+
+
+def test_included_files_in_utf_16_in_a_folder_that_looks_like_a_pattern(tmp_path):
+    folder = tmp_path / "shop [prod] é"
+    folder.mkdir()
+    (folder / "main.yaml").write_text(_VAULT + "include: ['*.yml']", encoding="utf-8-sig")
+    (folder / "db.yml").write_text(_SECRET, encoding="utf-16", newline="\r\n")
+    assert [s.name for s in load(str(folder / "main.yaml"), {}).desired.secrets] == ["db"]
+
+
+def test_included_files_share_the_limit(tmp_path, monkeypatch):
+    monkeypatch.setattr(include, "MAX_VALUES", 20)
+    (tmp_path / "main.yaml").write_text(_VAULT + "include: ['*.yml']")
+    for name in "ab":
+        (tmp_path / f"{name}.yml").write_text(_SECRET.replace("db", name))
+    with pytest.raises(ConfigError, match=r"b\.yml: .* limit of 20 values"):
+        load(str(tmp_path / "main.yaml"), {})
+
+
+@pytest.mark.parametrize("flags", [[], ["--json"], ["--json", "--resolved"]])
+def test_the_shown_configuration_loads_again(tmp_path, flags):
+    file, shown = tmp_path / "bridge.yaml", tmp_path / "shown"
+    file.write_text(_EXAMPLE.replace('mode: "0400"', "mode: 0440"))
+    shown.write_text(CliRunner().invoke(cli, ["-c", str(file), "config", "show", *flags]).stdout)
+    assert load(str(shown), {}).desired == load(str(file), {}).desired
+
+
+def test_json_with_tabs_and_surrogate_pairs():
+    data = {"a": ["🔑", "\\ud83d\\udd11"]}
+    assert read_any("f", json.dumps(data, indent="\t")).data == data
+
+
+def test_lines_are_found_when_one_is_asked_for() -> None:
     source = read(str(ROOT / "config" / "bridge.example.yaml"))
     assert source.lines == {}
     number = _EXAMPLE[: _EXAMPLE.index("\nsecrets:") + 1].count("\n") + 1
@@ -201,8 +200,7 @@ def test_without_libyaml_all_is_the_same(tmp_path: Path, monkeypatch: pytest.Mon
         return tuple(map(str, raised.value.problems))
 
     with_it, its_words = load(str(file), {}), said()
-    monkeypatch.setattr(plain_yaml, "_LOADER", None)
-    assert read_plain(_EXAMPLE) is None
+    monkeypatch.setattr(yaml_parser, "_LOADER", yaml.SafeLoader)
     assert load(str(file), {}) == with_it
     assert said() == its_words
 

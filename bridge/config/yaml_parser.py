@@ -1,0 +1,199 @@
+"""Builds plain data from libyaml's events, within limits on size and depth.
+
+PyYAML's loaders keep the last of two equal keys silently, drop the line numbers, and have no
+limits. Their tree of nodes also takes several times the memory of the data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from sys import intern
+from typing import Any
+
+import yaml
+
+from bridge.keys.written import WrittenInt
+from bridge.runtime.text_files import MAX_FILE_BYTES, MIB
+
+Key = tuple[str | int, ...]
+"""Where something stands: the keys and list positions from the top."""
+
+MAX_VALUES = 500_000
+MAX_DEPTH = 64
+_LONGEST_NUMBER = 100
+
+BRACES = (
+    "text with `{{` goes in quotes that it does not have in it, or below `|-` into lines of its own"
+)
+
+_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_TAG = "tag:yaml.org,2002:"
+_TEXT_TAGS = frozenset(f"{_TAG}{name}" for name in ("str", "merge", "value", "yaml"))
+_NULL_TAG = f"{_TAG}null"
+
+
+class Refused(Exception):
+    """The parser cannot go on. The arguments are the line and a message that quotes nothing."""
+
+
+class Parser:
+    """Parses one document. Each alias becomes a copy, which counts towards the limits.
+
+    Args:
+        as_text: Keep every scalar but null as it is written, for a file that another program's
+            rules apply to.
+        lines: Is filled with the line of each key and list item, counted from 1.
+
+    Attributes:
+        problems: Line, key and message of each mistake that does not stop the parser.
+        values: How many mappings, lists and scalars the data has.
+    """
+
+    def __init__(self, text: str, *, as_text: bool, lines: dict[Key, int] | None = None) -> None:
+        self._loader = _LOADER(text)
+        self._as_text = as_text
+        self._lines = lines
+        self._anchors: dict[str, tuple[Any, Key] | None] = {}
+        self._line = 0
+        self._characters = 0
+        self.values = 0
+        self.problems: list[tuple[int, Key, str]] = []
+
+    def document(self) -> Any:
+        """Return the data; None for an empty file. Raises ``Refused`` or ``yaml.YAMLError``."""
+        data = None
+        for event in self._until(yaml.StreamEndEvent):
+            if isinstance(event, yaml.NodeEvent):
+                line, found = self._line, self._value(event, ())
+                if found is not None and data is not None:
+                    raise Refused(line, "a second YAML document begins here: remove the `---`")
+                data = data if found is None else found
+        return data
+
+    def _until(self, end: type) -> Iterator[Any]:
+        while type(event := self._loader.get_event()) is not end:
+            self._line = event.start_mark.line + 1
+            yield event
+
+    def _value(self, event: Any, at: Key) -> Any:
+        kind = type(event)
+        if kind is yaml.AliasEvent:
+            return self._alias(event.anchor, at)
+        if event.anchor:
+            self._anchors[event.anchor] = None
+        if kind is yaml.ScalarEvent:
+            self._count(event.value, at)
+            value = self._scalar(event)
+        else:
+            self._count(None, at)
+            value = self._mapping(at) if kind is yaml.MappingStartEvent else self._sequence(at)
+        if event.anchor:
+            self._anchors[event.anchor] = value, at
+        return value
+
+    def _count(self, value: object, at: Key) -> None:
+        self.values += 1
+        self._characters += len(value) if isinstance(value, str | bytes) else 0
+        if len(at) > MAX_DEPTH:
+            raise Refused(self._line, f"it is nested too deeply: the limit is {MAX_DEPTH} levels")
+        if self.values > MAX_VALUES or self._characters > MAX_FILE_BYTES:
+            limit = f"{MAX_VALUES:,} values or {MAX_FILE_BYTES // MIB} MiB"
+            raise Refused(self._line, f"with its aliases expanded it exceeds the limit of {limit}")
+
+    def _scalar(self, event: Any) -> Any:
+        text: str = intern(event.value)  # mounts, fields and services come again and again
+        if len(text) > _LONGEST_NUMBER:  # converting a long one takes quadratic time
+            return text
+        tag = event.tag
+        if tag in {None, "!"}:
+            tag = self._loader.resolve(yaml.ScalarNode, text, event.implicit)
+        if tag in _TEXT_TAGS or (self._as_text and tag != _NULL_TAG):
+            return text
+        try:
+            value = self._loader.construct_document(
+                yaml.ScalarNode(tag, text, event.start_mark, event.end_mark)
+            )
+        except (ValueError, LookupError, AttributeError):
+            message = "not YAML: an invalid date, number or boolean; put text in quotes"
+            raise Refused(self._line, message) from None
+        return WrittenInt(value, text) if type(value) is int else value
+
+    def _sequence(self, at: Key) -> list[Any]:
+        events = enumerate(self._until(yaml.SequenceEndEvent))
+        return [self._item(event, (*at, position)) for position, event in events]
+
+    def _item(self, event: Any, at: Key) -> Any:
+        if self._lines is not None:
+            self._lines[at] = self._line
+        return self._value(event, at)
+
+    def _mapping(self, at: Key) -> dict[str, Any]:
+        own: dict[str, Any] = {}
+        first: dict[str, int] = {}
+        merged: dict[str, tuple[Any, Key]] = {}
+        for event in self._until(yaml.MappingEndEvent):
+            line, key = self._line, self._value(event, (*at, "?"))
+            self.values -= 1  # a key is no value
+            below = (*at, key if isinstance(key, str) else "?")
+            value = self._item(self._loader.get_event(), below)
+            if not isinstance(key, str):
+                message = "a key that is not text; put it in quotes"
+                self.problems.append((line, at, BRACES if isinstance(key, dict) else message))
+                continue
+            merges = key == "<<" and not getattr(event, "style", None)
+            if key in first and not (merges and self._as_text):  # Docker 20.10 takes several `<<`
+                self.problems.append((line, below, f"given twice, also in line {first[key]}"))
+            first.setdefault(key, line)
+            if merges:
+                merged |= self._merged(value, below)
+            else:
+                own[key] = value
+        if not merged:
+            return own
+        for key in merged.keys() - own.keys():
+            self._copy_lines(*merged[key], (*at, key))
+        return {key: value for key, (value, _) in merged.items()} | own
+
+    def _merged(self, value: Any, at: Key) -> dict[str, tuple[Any, Key]]:
+        """Return the entries of a merge key, each with its place. In a list the first one wins."""
+        parts = [(at, value)]
+        if isinstance(value, list):
+            parts = [((*at, position), part) for position, part in enumerate(value)]
+        if not all(isinstance(part, dict) for _, part in parts):
+            raise Refused(self._line, "not YAML: `<<` takes a mapping or a list of mappings")
+        return {k: (v, (*place, k)) for place, part in reversed(parts) for k, v in part.items()}
+
+    def _alias(self, name: str, at: Key) -> Any:
+        if name not in self._anchors:
+            message = "not YAML: found undefined alias; put text that begins with `*` in quotes"
+            raise Refused(self._line, message)
+        anchored = self._anchors[name]
+        if anchored is None:
+            raise Refused(self._line, "it contains itself")
+        value, origin = anchored
+        for key, child in _children(value):
+            self._copy_lines(child, (*origin, key), (*at, key))
+        return self._copy(value, at)
+
+    def _copy(self, value: Any, at: Key) -> Any:
+        self._count(value, at)
+        if isinstance(value, dict):
+            self._characters += sum(map(len, value))
+            return {key: self._copy(child, (*at, key)) for key, child in value.items()}
+        if isinstance(value, list):
+            return [self._copy(child, (*at, position)) for position, child in enumerate(value)]
+        return value
+
+    def _copy_lines(self, value: Any, origin: Key, at: Key) -> None:
+        """Give a copy the lines of its anchor, where a mistake in it has to be corrected."""
+        if self._lines is not None and origin in self._lines:
+            self._lines[at] = self._lines[origin]
+            for key, child in _children(value):
+                self._copy_lines(child, (*origin, key), (*at, key))
+
+
+def _children(value: Any) -> Iterator[tuple[str | int, Any]]:
+    if isinstance(value, dict):
+        yield from value.items()
+    elif isinstance(value, list):
+        yield from enumerate(value)
