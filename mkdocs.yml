@@ -5,11 +5,10 @@ docs_dir: docs
 site_dir: build/site
 exclude_docs: "*.py"
 not_in_nav: |
-  /adr/0*
   /repository/
 hooks: [docs/site.py]
 theme:
-  name: material
+  name: material       # supported until May 2027; its successor Zensical reads this file, but not the hooks
   font: false          # nothing is loaded from elsewhere
   features: [navigation.tabs, navigation.sections, navigation.top, content.code.copy, search.highlight, toc.follow]
   palette:
