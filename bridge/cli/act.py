@@ -199,9 +199,12 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
 def _reviewed(file: Path) -> PlanFile:
     """Read a plan. Raises ``click.UsageError`` if the file is no plan."""
     from bridge.model.plan_file import PlanFile
+    from bridge.runtime.text_files import MIB, read_text
 
     try:
-        return PlanFile.read(sys.stdin.read() if file == STDIO else file.read_text())
+        return PlanFile.read(
+            read_text(sys.stdin.buffer if file == STDIO else file, limit=256 * MIB)
+        )
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
         raise click.UsageError(f"{'stdin' if file == STDIO else file}: {why}") from None

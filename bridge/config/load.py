@@ -253,6 +253,8 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         max_age=_max_age(secret, document),
         waves=_waves(secret.rollout) if secret.rollout else None,
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
+        stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
+        adopt_names=tuple(secret.adopt_names),
     )
 
 

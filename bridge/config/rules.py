@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bridge.config.plain_yaml import Key
 from bridge.config.probing import contradictions_of
 from bridge.config.vault_status import overlaps
 from bridge.config.yaml_file import Source
+from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
 from bridge.keys.durations import duration, duration_text
 from bridge.keys.values import docker_host, is_plain_and_remote

@@ -96,7 +96,7 @@ class Secret(Model):
     """`raw` takes one field as it is and is the default; `json` and `dotenv` take all fields."""
     template: Text | None = None
     """A jinja2 template in place of a format: every field by its name, or as `fields["tls.crt"]`;
-    `urlencode` for URLs."""
+    `urlencode` for URLs, `b64encode` and `b64decode` for base64."""
     decode: Literal["base64", "base64url"] | None = None
     """The field holds base64 of the bytes that are meant, in the standard or in the url-safe
     alphabet, padded or not; for the format `raw`."""
@@ -114,6 +114,12 @@ class Secret(Model):
     """How old the version in use may become, counted from when Vault made it; the bridge reports an
     older one as overdue for rotation, and does nothing else. `never`: no limit. Absent: the
     `max_age` of the top."""
+    stack_keys: dict[Text, list[Text]] = {}
+    """For `render`: the keys that stacks have for it below their `secrets`, where these are not its
+    name, as in `{blog: [token]}`. `config convert` writes this."""
+    adopt_names: list[Text] = []
+    """For `adopt` and `render`: its hand-made Docker secrets that are not called `NAME` or
+    `NAME_vN`, as in `[tls-key.7]`. `config convert` writes this."""
 
 
 @cache

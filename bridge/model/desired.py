@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
@@ -174,6 +174,8 @@ class DesiredSecret:
         max_age: Seconds after which a version in use is overdue for rotation; None for never.
         waves: The waves of its services; None for those of ``Rollout``.
         precheck: The database that each new credential has to log in to before services have it.
+        stack_keys: Pairs of a stack and a key by which its files refer to the secret.
+        adopt_names: Its hand-made Docker secrets besides ``name`` and ``name_vN``.
     """
 
     name: str
@@ -184,6 +186,9 @@ class DesiredSecret:
     max_age: float | None = None
     waves: Waves | None = None
     precheck: Precheck | None = None
+    # Only commands read these two, so they are no part of the configuration's digest.
+    stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    adopt_names: tuple[str, ...] = field(default=(), repr=False)
 
     @property
     def leased(self) -> bool:
