@@ -29,6 +29,11 @@ vault:
   #   mount: secret
   #   prefix: bridge-status
   #   annotate: false       # also a summary in the custom metadata of each KV source
+  # cert_file: client.pem   # with key_file, for a listener that requires client certificates
+  # key_file: client.key
+  # tls_server_name: vault.example.net
+  # proxy: http://proxy.example.net:3128
+  write_timeout: 95s        # how long Vault may take for a write, such as creating a database user
   max_rps: 50               # ceiling on requests per second to Vault
   max_connections: 4        # most connections by which Vault is watched at the same time
 

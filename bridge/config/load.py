@@ -65,8 +65,15 @@ from bridge.sources.kv.source import KvPath
 
 _ENVIRONMENT: tuple[tuple[str, str, str], ...] = (
     ("VAULT_ADDR", "vault", "address"),
+    ("VAULT_AGENT_ADDR", "vault", "address"),
     ("VAULT_NAMESPACE", "vault", "namespace"),
     ("VAULT_CACERT", "vault", "ca_file"),
+    ("VAULT_CAPATH", "vault", "ca_file"),
+    ("VAULT_CLIENT_CERT", "vault", "cert_file"),
+    ("VAULT_CLIENT_KEY", "vault", "key_file"),
+    ("VAULT_TLS_SERVER_NAME", "vault", "tls_server_name"),
+    ("VAULT_PROXY_ADDR", "vault", "proxy"),
+    ("VAULT_HTTP_PROXY", "vault", "proxy"),
 )
 
 
@@ -313,6 +320,11 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
             auth=_auth(vault.auth, at, policy),
             namespace=vault.namespace or "",
             ca_file=at(vault.ca_file),
+            cert_file=at(vault.cert_file),
+            key_file=at(vault.key_file),
+            tls_server_name=vault.tls_server_name or "",
+            proxy=vault.proxy or "",
+            write_timeout=vault.write_timeout,
             max_rps=vault.max_rps,
             max_connections=vault.max_connections,
             trigger=Trigger(trigger.mount, trigger.path) if trigger else None,

@@ -93,6 +93,10 @@ def _docker(data: dict[str, Any]) -> Found:
     yield from _pair("docker", docker)
 
 
+def _vault(data: dict[str, Any]) -> Found:
+    yield from _pair("vault", _mapping(data.get("vault")))
+
+
 def _http(data: dict[str, Any]) -> Found:
     yield from _pair("http", _mapping(data.get("http")))
 
@@ -267,6 +271,7 @@ def _trigger(data: dict[str, Any]) -> Found:
 _RULES = (
     _trigger,
     _docker,
+    _vault,
     _http,
     _windows,
     contradictions_of,

@@ -28,9 +28,12 @@ from bridge.keys.values import (
     Name,
     Policy,
     PollInterval,
+    ProxyUrl,
     Role,
     Scheme,
+    ServerName,
     ServicePattern,
+    VaultAddress,
     VaultPath,
 )
 from bridge.sources.kind import AnyKind
@@ -104,15 +107,29 @@ class Custody(Model):
 class Vault(Model):
     """Where Vault is and how to log in."""
 
-    address: Address
-    """`http(s)://host:port` without a path; or `$VAULT_ADDR`."""
+    address: VaultAddress
+    """`http(s)://host:port` without a path, or `unix:///path`; or `$VAULT_ADDR`, else
+    `$VAULT_AGENT_ADDR`."""
     ui_address: Address | None = None
     """Address of Vault's own user interface for people, such as `https://vault.example.net`: the
     status page links to it. Absent: no links."""
     namespace: VaultPath | None = None
     """Namespace of everything that is read and of the login; or `$VAULT_NAMESPACE`."""
     ca_file: Text | None = None
-    """PEM file of a private CA; or `$VAULT_CACERT`."""
+    """PEM file of a private CA, or a folder of them; or `$VAULT_CACERT`, else `$VAULT_CAPATH`."""
+    cert_file: Text | None = None
+    """PEM file with a client certificate, for a listener that requires one; or
+    `$VAULT_CLIENT_CERT`. The `cert` login presents its own instead."""
+    key_file: Text | None = None
+    """PEM file with its key; or `$VAULT_CLIENT_KEY`."""
+    tls_server_name: ServerName | None = None
+    """Name to send and to verify instead of the address's host; or `$VAULT_TLS_SERVER_NAME`."""
+    proxy: ProxyUrl | None = None
+    """Outbound HTTP proxy, as in `http://proxy.example.net:3128`; or `$VAULT_PROXY_ADDR`, else
+    `$VAULT_HTTP_PROXY`. The address of a `vault proxy` belongs in `address`."""
+    write_timeout: Interval = 95.0
+    """How long Vault may take for a write, such as creating a database user. Vault's own limit is
+    90s by default. Reads time out after 10s."""
     auth: Annotated[AuthToken | AuthAppRole | AuthJwt | AuthCert, Field(discriminator="method")]
     """How to log in."""
     policy: Policy | None = None

@@ -26,6 +26,8 @@ _PAUSES = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 
 LONGEST_BACKOFF = 300.0
 
+_OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
+
 
 def remember(
     desired: Desired | Asked, memory: Memory, world: World, outcomes: Iterable[Outcome], now: float
@@ -113,7 +115,7 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
         pause = min(pause, outcome.action.patience)  # a lease does not wait
     unknown = outcome.result == Result.UNKNOWN
-    passes = outcome.result != Result.FAILED or outcome.reason == Reason.VAULT_UNREACHABLE
+    passes = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
     secrets, service = concerns(outcome.action)
     return Backoff(
         tries=tries,

@@ -168,6 +168,29 @@ def _address(value: str) -> str:
     return address
 
 
+def _vault_address(value: str) -> str:
+    address = value.strip()
+    if not address.startswith("unix:"):
+        return _address(value)
+    if not re.fullmatch(r"unix:///[^\0]+", address):
+        raise _not_like("unix:///run/vault/proxy.sock", "give the socket's absolute path")
+    return address
+
+
+def _proxy_url(value: str) -> str:
+    url, example = value.strip().rstrip("/"), "http://proxy.example.net:3128"
+    parts = _url(re.sub(r"//[^/?#]*@", "//", url, count=1), example, _HTTP, "")
+    if parts.path or parts.query or parts.fragment:
+        raise _not_like(example, "leave out the path, and percent-encode a password")
+    return url
+
+
+def _server_name(value: str) -> str:
+    if not re.fullmatch(r"([\w-]{1,63}\.)*[\w-]{1,63}\.?|[0-9a-fA-F:]+", value, re.ASCII):
+        raise ValueError("a host name is needed as in vault.example.net, without scheme or port")
+    return value
+
+
 def _probe_url(value: str) -> str:
     _url(value, "https://shop.example.net/healthz", _HTTP, "since no credential is sent")
     return value
@@ -305,6 +328,9 @@ Scheme = Annotated[str, AfterValidator(_scheme)]
 Role = Annotated[str, Field(min_length=1), AfterValidator(_role)]
 Policy = Annotated[str, AfterValidator(_policy)]
 Address = Annotated[str, AfterValidator(_address)]
+VaultAddress = Annotated[str, AfterValidator(_vault_address)]
+ProxyUrl = Annotated[str, AfterValidator(_proxy_url)]
+ServerName = Annotated[str, AfterValidator(_server_name)]
 DatabaseUrl = Annotated[str, AfterValidator(_database_url)]
 ProbeUrl = Annotated[str, AfterValidator(_probe_url)]
 Listen = Annotated[str, BeforeValidator(_listen)]

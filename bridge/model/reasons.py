@@ -55,6 +55,7 @@ class Reason(StrEnum):
 
     # Vault
     VAULT_UNREACHABLE = "VaultUnreachable"
+    DATABASE_UNREACHABLE = "DatabaseUnreachable"
     LOGIN_REFUSED = "LoginRefused"
     PERMISSION_DENIED = "PermissionDenied"
     PATH_MISSING = "PathMissing"

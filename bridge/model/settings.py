@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.model.notification import Receiver
 from bridge.model.vault_names import NAME
@@ -122,9 +122,13 @@ class VaultSettings:
     """How to reach Vault.
 
     Attributes:
-        address: ``http(s)://host:port`` without a path.
+        address: ``http(s)://host:port`` without a path, or ``unix:///path``.
         namespace: Empty for the root namespace.
         ca_file: PEM file of a private CA; empty for the system's.
+        cert_file, key_file: PEM files of a client certificate; empty for none.
+        tls_server_name: Sent and verified instead of the address's host.
+        proxy: URL of an outbound HTTP proxy, which may contain a password.
+        write_timeout: Seconds to wait for the answer to a write.
         max_rps: Most requests per second.
         max_connections: Most connections by which Vault is watched at the same time.
         trigger: ``poll.trigger``; None if there is none.
@@ -138,6 +142,11 @@ class VaultSettings:
     auth: Auth
     namespace: str = ""
     ca_file: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+    tls_server_name: str = ""
+    proxy: str = field(default="", repr=False)
+    write_timeout: float = 95.0
     max_rps: float = 50.0
     max_connections: int = 4
     trigger: Trigger | None = None

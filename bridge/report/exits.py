@@ -23,7 +23,8 @@ def exit_code(found: Plan | Forecast) -> Exit:
 
 def _highest(held: Iterable[Hold], failed: Iterable[ServiceCondition]) -> Exit:
     codes = [Exit.DONE]
-    codes += [Exit.UNREACHABLE if hold.reason in VAULT_AWAY else Exit.HELD for hold in held]
+    away = VAULT_AWAY | {Reason.DATABASE_UNREACHABLE}
+    codes += [Exit.UNREACHABLE if hold.reason in away else Exit.HELD for hold in held]
     codes += [
         Exit.ROLL_FAILED if service.reason == Reason.ROLL_FAILED else Exit.HELD
         for service in failed
@@ -45,7 +46,7 @@ def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
     """
     conditions = tuple(c for c in plan.conditions if name in ("", c.name))
     names = {"", *(condition.name for condition in conditions)}
-    passed = VAULT_AWAY | {Reason.SET_ASIDE}
+    passed = VAULT_AWAY | {Reason.SET_ASIDE, Reason.DATABASE_UNREACHABLE}
     holds = tuple(h for h in plan.holds if h.secret in names and h.reason not in passed)  # 1
     if back:  # 2
         holds = tuple(h for h in holds if h.service)

@@ -6,7 +6,7 @@ import errno
 import re
 import ssl
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -24,7 +24,7 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     """Return a context that verifies chain and name. Raises ``UnusablePem``.
 
     Args:
-        ca_file: The only CAs to trust, as a file or a hashed folder. Empty: the system's, and those
+        ca_file: The only CAs to trust, as a file or a folder. Empty: the system's, and those
             that ``requests`` brings.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -36,7 +36,9 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
             context.load_default_certs()
             context.load_verify_locations(DEFAULT_CA_BUNDLE_PATH)
         elif Path(ca_file).is_dir():
-            context.load_verify_locations(capath=ca_file)
+            for file in filter(Path.is_file, Path(ca_file).rglob("*")):
+                with suppress(OSError):  # not every file there is a certificate
+                    context.load_verify_locations(pem_path(str(file)))
         else:
             context.load_verify_locations(pem_path(ca_file))
     if cert_file:

@@ -179,7 +179,7 @@ def _rollback(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, .
     return tuple(notes)
 
 
-_PASSING = VAULT_AWAY | {Reason.TRYING_AGAIN}
+_PASSING = VAULT_AWAY | {Reason.TRYING_AGAIN, Reason.DATABASE_UNREACHABLE}
 
 
 def _resync(target: Target, wish: Wish) -> tuple[Annotate, ...] | str | None:
