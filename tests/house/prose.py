@@ -40,7 +40,7 @@ def _not_on_the_map() -> Iterator[str]:
     """Yield the pages that nobody finds, since the map of the documents does not link to them."""
     docs = ROOT / "docs"
     linked = {found[1] for found in _LINK.finditer((docs / "README.md").read_text())}
-    for page in sorted(docs.glob("[!a]*/*.md")):
+    for page in sorted(docs.glob("*/*.md")):
         if page.relative_to(docs).as_posix() not in linked:
             yield f"{page.relative_to(ROOT)}:1: add the page to docs/README.md"
 

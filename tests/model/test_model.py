@@ -92,7 +92,7 @@ class Model(Machine):
             assert everywhere is None or (back and everywhere.by == By.FAILURE), everywhere
 
     def returns_from_a_failed_rollback(self, service_id: str, mirror: Mirror) -> bool:
-        """ADR 48: it was well on what an operator set aside, and an older version has failed."""
+        """It was well on what an operator set aside, and an older version has failed."""
         everywhere = mirror.asides.get("")
         if everywhere is None or everywhere.by != By.OPERATOR or service_id in mirror.asides:
             return False

@@ -232,7 +232,7 @@ def test_a_rollback_that_is_blocked_goes_no_further_back() -> None:
 
 @pytest.mark.parametrize("name", ["db", "key"])
 def test_a_rollback_that_is_blocked_gets_no_update_until_its_tasks_start(name: str) -> None:
-    """A second task that waits in a slot may cost the one that runs there (ADR 16)."""
+    """A second task that waits in a slot may cost the one that runs there."""
     pair = rotated("pause")
     pair.swarm.unplaced.add("api")
     pair.goes_back(1)

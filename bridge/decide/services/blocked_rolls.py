@@ -202,7 +202,7 @@ def blocked(
 
 
 def _would_queue(state: ServiceState, want: Want, mark: Blocked, known: Situation) -> bool:
-    """Return whether a second task would wait in a slot, which may cost the one that runs (ADR 16).
+    """Return whether a second task would wait in a slot, which may cost the one that runs.
 
     1. A task that a node refuses does not wait, and another version may let the next one start.
     2. The version that all tasks run on needs no new ones.

@@ -18,7 +18,7 @@ def before_blocked_roll(
     """Return the version that a blocked roll goes back to; None for what its record names.
 
     The engine keeps tasks only on their own Spec. Any other version needs new ones, which do not
-    start either, and two that wait in one slot may cost the one that runs there (ADR 16).
+    start either, and two that wait in one slot may cost the one that runs there.
 
     1. An older version that its tasks run on, or else that the record names.
     2. It had none of them: a hand-made secret, or never a file.
