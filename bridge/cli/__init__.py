@@ -13,7 +13,7 @@ from typing import NoReturn
 
 import click
 
-from bridge import SUPPORTED, __version__, logs
+from bridge import SUPPORTED, __version__, encode, logs
 from bridge.cli import (
     act,
     ask,
@@ -26,6 +26,7 @@ from bridge.cli import (
     take_over,
     tell,
 )
+from bridge.cli.output import say
 from bridge.cli.shared import COMMON
 from bridge.errors import BridgeError, ConfigError, Exit
 from bridge.model.events import Event
@@ -79,14 +80,13 @@ def all_commands() -> dict[str, click.Command]:
 def _complain(message: str) -> None:
     """Print an error; on a terminal it is wrapped between words."""
     if not sys.stderr.isatty():
-        click.echo(message, err=True)
+        say(message, err=True)
         return
-    from rich.console import Console
-
+    from bridge.encode.console import TextConsole
     from bridge.report.rows import print_words
 
-    for line in message.splitlines():
-        print_words(line, Console(stderr=True, highlight=False, markup=False))
+    for line in message.split("\n"):
+        print_words(line, TextConsole(stderr=True))
 
 
 def main() -> NoReturn:
@@ -103,6 +103,7 @@ def main() -> NoReturn:
         _complain(f"Error: {error}")
         sys.exit(error.exit_code)
     except click.ClickException as error:
+        error.message = encode.terminal(error.message)
         error.show()
         sys.exit(Exit.USAGE)
     except click.Abort:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge.cli.option_values import STDIO
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, console, open_loop, print_json
 from bridge.errors import Exit
 
@@ -169,7 +170,7 @@ def health(options: Options) -> None:
     if options.as_json:
         print_json({"healthy": found.healthy, "message": found.message})
     else:
-        click.echo(f"{'healthy' if found.healthy else 'unhealthy'}: {found.message}")
+        say(f"{'healthy' if found.healthy else 'unhealthy'}: {found.message}")
     sys.exit(Exit.DONE if found.healthy else Exit.UNEXPECTED)
 
 
@@ -221,8 +222,22 @@ def _placed(finding: Finding, source: YamlSource) -> Finding:
 @click.option(
     "--engine", is_flag=True, help="Print what a proxy before the engine lets through, for HAProxy."
 )
+@click.option(
+    "--part",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Print one part of a policy that exceeds Vault's limit of 1 MiB.",
+)
 @click.pass_obj
-def policy(options: Options, *, custody: bool, pipeline: bool, only: bool, engine: bool) -> None:
+def policy(
+    options: Options,
+    *,
+    custody: bool,
+    pipeline: bool,
+    only: bool,
+    engine: bool,
+    part: int | None = None,
+) -> None:
     """Print the least Vault policy for this configuration.
 
     `vault policy write` accepts it as it is. Lines that are marked optional may be left out. Leased
@@ -249,8 +264,9 @@ def policy(options: Options, *, custody: bool, pipeline: bool, only: bool, engin
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
+    parts = written.policy_parts(desired, vault)
     printed = {
-        vault.policy: written.policy_hcl(desired, vault),
+        **parts,
         written.custody_name(vault): written.custody_hcl(desired, vault),
         written.pipeline_name(vault): written.pipeline_hcl(desired, vault),
     }
@@ -262,11 +278,26 @@ def policy(options: Options, *, custody: bool, pipeline: bool, only: bool, engin
         print_json({"policies": policies, "commands": list(written.commands(desired, vault))})
     elif only:
         click.echo(script(desired, vault), nl=False)
+    elif chosen == vault.policy:
+        _print_part(list(parts.values()), part, written.policy_hcl(desired, vault))
     elif not printed[chosen]:
         what = "custody tokens" if custody else "pipeline with custody tokens that writes leases"
         raise click.UsageError(f"this configuration has no {what}: it needs no such policy")
     else:
         click.echo(printed[chosen], nl=False)
+
+
+def _print_part(parts: list[str], number: int | None, whole: str) -> None:
+    """Print one part of the bridge's policy, or else all of it: never a part that looks whole."""
+    if number and number > len(parts):
+        raise click.UsageError(f"--part {number}: the last part of this policy is {len(parts)}")
+    click.echo(parts[number - 1] if number else whole, nl=False)
+    if not number and len(parts) > 1:
+        say(
+            "This policy exceeds Vault's limit of 1 MiB. `vault-bridge policy --commands` prints a"
+            f" script that writes it in {len(parts)} parts; `--part N` prints one of them.",
+            err=True,
+        )
 
 
 def _compose_version(_context: click.Context, _option: click.Parameter, value: str) -> str:

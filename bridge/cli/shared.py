@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import sys
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from bridge import logs
+from bridge import encode, logs
 from bridge.cli.examples import EXAMPLES
 from bridge.model.events import Event
 
@@ -275,12 +274,12 @@ def open_loop(
 
 def console(*, stderr: bool = False) -> Console:
     """Return the console for output; without a terminal, lines are not cut."""
-    from rich.console import Console
+    from bridge.encode.console import TextConsole
 
     cut = (sys.stderr if stderr else sys.stdout).isatty()
-    return Console(stderr=stderr, highlight=False, soft_wrap=not cut, markup=False)
+    return TextConsole(stderr=stderr, soft_wrap=not cut)
 
 
 def print_json(what: dict[str, Any]) -> None:
     """Print for programs."""
-    click.echo(json.dumps(what, indent=2, ensure_ascii=False))
+    click.echo(encode.json_text(what, 2))

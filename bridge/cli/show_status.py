@@ -12,6 +12,7 @@ import click
 
 from bridge.cli.complete import configured
 from bridge.cli.look import asking
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, console, open_loop, print_json
 from bridge.errors import NO_ANSWER, Exit
 
@@ -94,7 +95,7 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
         except NO_ANSWER as error:
             if not begun:
                 raise
-            click.echo(f"Error: {error}", err=True)  # the next table replaces it
+            say(f"Error: {error}", err=True)  # the next table replaces it
             time.sleep(REFRESH)
             continue
         begun = True

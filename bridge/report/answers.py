@@ -5,11 +5,11 @@ A page is a pure function of what the bridge knows, so a request changes nothing
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from bridge import encode
 from bridge.model.cycle_report import CycleReport
 from bridge.model.desired import Desired
 from bridge.model.settings import Settings
@@ -62,7 +62,7 @@ class Answer:
     @classmethod
     def of_json(cls, what: dict[str, Any], status: int = 200) -> Answer:
         """Return an answer for programs, as commands print it with ``--json``."""
-        text = json.dumps(what, indent=2, ensure_ascii=False)
+        text = encode.json_text(what, 2)
         return cls(status, "application/json", f"{text}\n".encode())
 
     @classmethod

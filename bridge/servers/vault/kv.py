@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 import requests
 
+from bridge import encode
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.servers.vault.http import Answer, Json
@@ -114,7 +115,7 @@ class Kv:
         return VaultRefused(
             Reason.NOT_KV_V2,
             f"{path.mount}/ is a KV version 1 engine, which has no versions",
-            hint=f"run `vault kv enable-versioning {path.mount}/`",
+            hint=f"run `vault kv enable-versioning {encode.shell(f'{path.mount}/')}`",
         )
 
     def _meant(self, path: KvPath) -> str:
