@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from typing import Any
 
 from bridge.errors import ContentRefused
+from bridge.model.desired import Decode
 from bridge.model.near import respelt
 from bridge.model.reasons import Reason
 
@@ -44,3 +47,24 @@ def _kind(value: object) -> str:
             return "a list"
         case _:
             return "a map"
+
+
+_ALPHABETS = {Decode.BASE64: rb"[A-Za-z0-9+/]*", Decode.BASE64URL: rb"[A-Za-z0-9_-]*"}
+
+
+def from_base64(data: bytes, alphabet: Decode) -> bytes | None:
+    """Return the bytes that a text encodes; None where it is no such encoding."""
+    data = b"".join(data.split())  # tools break lines at 64 or 76 characters
+    bare = data.rstrip(b"=")
+    if not re.fullmatch(_ALPHABETS[alphabet], bare):
+        return None
+    standard = bare.translate(bytes.maketrans(b"-_", b"+/"))
+    try:
+        decoded = b64decode(standard + b"=" * (-len(bare) % 4), validate=True)
+    except ValueError:
+        return None
+    whole = b64encode(decoded)
+    if len(bare) == len(data):
+        # Nothing but the bits that it leaves unused tells that such a text has lost its end.
+        return decoded if whole.rstrip(b"=") == standard else None
+    return decoded if len(whole) == len(data) else None

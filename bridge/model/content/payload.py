@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import re
-from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from typing import Any, NoReturn, assert_never
 
 from bridge.errors import ContentRefused
 from bridge.model.content.dotenv import dotenv
-from bridge.model.content.fields import text_of
+from bridge.model.content.fields import from_base64, text_of
 from bridge.model.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.reasons import Reason
 
@@ -90,35 +88,14 @@ def _raw(fields: Mapping[str, Any], content: Content) -> bytes:
     data = _encoded(text_of(fields, name))
     if content.decode is None:
         return data
-    data = b"".join(data.split())  # tools break lines at 64 or 76 characters
-    decoded = _decoded(data, content.decode)
+    decoded = from_base64(data, content.decode)
     if decoded is not None:
         return decoded
     message = f"the field {name!r} is not {content.decode}"
     other = Decode.BASE64 if content.decode is Decode.BASE64URL else Decode.BASE64URL
-    if _decoded(data, other) is not None:
+    if from_base64(data, other) is not None:
         message += f": it is in the other alphabet, write `decode: {other}`"
     raise ContentRefused(Reason.NOT_BASE64, message)
-
-
-_ALPHABETS = {Decode.BASE64: rb"[A-Za-z0-9+/]*", Decode.BASE64URL: rb"[A-Za-z0-9_-]*"}
-
-
-def _decoded(data: bytes, alphabet: Decode) -> bytes | None:
-    """Return the bytes that a text encodes; None where it is no such encoding."""
-    bare = data.rstrip(b"=")
-    if not re.fullmatch(_ALPHABETS[alphabet], bare):
-        return None
-    standard = bare.translate(bytes.maketrans(b"-_", b"+/"))
-    try:
-        decoded = b64decode(standard + b"=" * (-len(bare) % 4), validate=True)
-    except ValueError:
-        return None
-    whole = b64encode(decoded)
-    if len(bare) == len(data):
-        # Nothing but the bits that it leaves unused tells that such a text has lost its end.
-        return decoded if whole.rstrip(b"=") == standard else None
-    return decoded if len(whole) == len(data) else None
 
 
 def _encoded(text: str) -> bytes:

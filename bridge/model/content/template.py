@@ -5,21 +5,30 @@ Errors of rendering are reported without jinja2's own message, which may quote a
 
 from __future__ import annotations
 
+from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any
 from urllib.parse import quote
 
 import jinja2
 import jinja2.defaults
 import jinja2.meta
-import jinja2.sandbox
 
 from bridge.errors import ContentRefused
+from bridge.model.content.agent_template import agent_advice
+from bridge.model.content.costs import OverBudget
+from bridge.model.content.fields import from_base64
+from bridge.model.content.sandbox import Sandbox, render
+from bridge.model.desired import Decode
 from bridge.model.misread import FIELDS, misread, reaching, unreached
 from bridge.model.near import respelt
 from bridge.model.reasons import Reason
+
+MAX_LENGTH = 512_000
+MAX_TOKENS = 20_000
+MAX_BRACKETS = 40
 
 _FUNCTIONS: Mapping[str, Any] = {
     name: function
@@ -56,16 +65,33 @@ def _urlencode(value: object) -> str:
     return quote(str(_printed(value)), safe="")
 
 
+def _b64encode(value: object) -> str:
+    return b64encode(str(_printed(value)).encode()).decode()
+
+
+def _b64decode(value: object) -> str:
+    """Return the text that a value encodes, in either alphabet."""
+    data = str(_printed(value)).encode()
+    decoded = from_base64(data, Decode.BASE64) or from_base64(data, Decode.BASE64URL)
+    if decoded is None:
+        raise ContentRefused(Reason.NOT_BASE64, "`b64decode` gets a value that is not base64")
+    text = decoded.decode(errors="replace")
+    if text.encode() != decoded:
+        message = "`b64decode` gives bytes that are not UTF-8 text; use `decode: base64` for these"
+        raise ContentRefused(Reason.TEMPLATE_FAILED, message)
+    return text
+
+
 @cache
-def _environment() -> jinja2.sandbox.ImmutableSandboxedEnvironment:
-    environment = jinja2.sandbox.ImmutableSandboxedEnvironment(
+def _environment() -> Sandbox:
+    environment = Sandbox(
+        {"urlencode": _urlencode, "b64encode": _b64encode, "b64decode": _b64decode},
         undefined=jinja2.StrictUndefined,
         autoescape=False,
         keep_trailing_newline=True,
         loader=None,
         finalize=_printed,
     )
-    environment.filters["urlencode"] = _urlencode
     environment.globals.clear()  # one of its names would hide that a field is missing
     return environment
 
@@ -112,22 +138,48 @@ def _is_fields(node: jinja2.nodes.Expr) -> bool:
     return isinstance(node, jinja2.nodes.Name) and node.name == FIELDS
 
 
+@lru_cache(maxsize=64)
+def _compiled(template: str) -> tuple[_Names, jinja2.Template]:
+    """Compile a template. Raises ``OverBudget`` or ``jinja2.TemplateError``."""
+    if len(template) > MAX_LENGTH:
+        raise OverBudget(f"it has more than {MAX_LENGTH:,} characters")
+    environment, depth = _environment(), 0
+    tokens = (token for token in environment.lex(template) if token[1] != "whitespace")
+    for count, (_, kind, text) in enumerate(tokens, 1):
+        if kind == "operator":
+            depth += (text in "([{") - (text in ")]}")
+        if depth > MAX_BRACKETS:
+            raise OverBudget(f"its brackets are nested more than {MAX_BRACKETS} deep")
+        if count > MAX_TOKENS:
+            raise OverBudget(f"it has more than {MAX_TOKENS:,} names, operators and delimiters")
+    try:
+        names = _Names.read(environment.parse(template))
+        return names, environment.metered(template, names.functions)
+    except (RecursionError, SyntaxError, MemoryError):  # how Python's compiler reports its limits
+        raise OverBudget("its blocks or expressions are nested too deeply") from None
+    except ValueError:
+        raise OverBudget("a number has too many digits") from None
+
+
+@lru_cache(maxsize=64)
 def mistake_in(template: str) -> str:
     """Return what is wrong with the text of a template; empty where nothing is.
 
     The text is part of the configuration, so that jinja2's own message cannot quote a value.
     """
     try:
-        tree = _environment().parse(template)
-        _environment().compile(tree)
+        names, _ = _compiled(template)
+    except OverBudget as error:
+        return f"the template exceeds a limit: {error}"
     except jinja2.TemplateSyntaxError as error:
         message = f"line {error.lineno} of the template: {error.message}"
-        return message + (_NAMES_ARE if _may_be_a_name(error.message or "") else "")
+        message += _NAMES_ARE if _may_be_a_name(error.message or "") else ""
+        return agent_advice(template) or message
     except jinja2.TemplateError as error:
         return str(error)
+    tree = _environment().parse(template)
     if any(tree.find_all(_OF_OTHER_FILES)):
         return "it cannot take in other files"
-    names = _Names.read(tree)
     for name, line in names.called.items():
         if name not in _FUNCTIONS:
             known = ", ".join(sorted(_FUNCTIONS))
@@ -156,11 +208,13 @@ def fill(template: str, fields: Mapping[str, Any]) -> str:
     Raises:
         ContentRefused: A field is missing, or the template fails on these fields.
     """
-    environment = _environment()
     try:
-        names = _Names.read(environment.parse(template))
-        made = environment.from_string(template, names.functions)
-        return made.render({**fields, FIELDS: dict(fields)})
+        names, made = _compiled(template)
+        return render(made, {**fields, FIELDS: dict(fields)})
+    except OverBudget as error:
+        message = f"the template exceeds a limit with this version: {error}"
+    except ContentRefused:
+        raise
     except jinja2.UndefinedError:
         raise ContentRefused(Reason.FIELD_MISSING, _absent(names, template, fields)) from None
     except _NotPrintable:

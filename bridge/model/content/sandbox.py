@@ -1,0 +1,148 @@
+"""jinja2's sandbox with a budget, so that no template or field can stall the bridge (I8).
+
+The budget counts work, not time, so a version gets the same verdict on every machine. A template
+pays for each pass through a loop or macro, and for the size of each value that an operation reads
+or makes. An operation that can cost much more than its arguments pays in advance: see ``costs``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextvars import ContextVar
+from functools import wraps
+from types import GeneratorType
+from typing import Any
+
+import jinja2
+from jinja2 import nodes
+from jinja2.runtime import Context
+from jinja2.sandbox import ImmutableSandboxedEnvironment
+
+from bridge.model.content import costs
+from bridge.model.content.costs import STEP, OverBudget, size_of
+
+MAX_STEPS = 1_000_000
+
+# Unset outside `render`, so jinja2's attempts to evaluate constants while it compiles fail at once.
+_left: ContextVar[int] = ContextVar("left")
+
+_CONSTANT_TIME = frozenset(("count", "d", "default", "defined", "first", "get", "last", "length"))
+"""Filters, tests and methods that do not read their subject, however large it is."""
+
+
+def _spend(cost: int) -> None:
+    left = _left.get() - max(cost, 0)
+    if left < 0:
+        raise OverBudget(f"it takes more than {MAX_STEPS:,} steps")
+    _left.set(left)
+
+
+def _paid(value: Any) -> Any:
+    """Pay for a value and return it. A lazy sequence pays for each item as it is taken."""
+    if isinstance(value, GeneratorType):
+        return (_paid(item) for item in value)
+    _spend(size_of(value))
+    return value
+
+
+def _steps(value: Any, count: int) -> Any:
+    _spend(count * STEP)
+    return value
+
+
+def _searched(value: Any) -> Any:
+    return value if isinstance(value, dict) else _paid(value)
+
+
+def _pay_ahead(
+    name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
+) -> list[Any]:
+    """Pay for an operation whose first argument is its subject; return the arguments to use."""
+    args = [list(each) if cost and isinstance(each, Iterator) else each for each in args]
+    read = args[1:] if name in _CONSTANT_TIME else args
+    _spend(STEP + sum(map(size_of, (*read, *kwargs.values()))))
+    if cost:
+        _spend(cost(*args, **kwargs))
+    return args
+
+
+def _metered(name: str, function: Callable[..., Any], cost: costs.Cost | None) -> Any:
+    own = int(hasattr(function, "jinja_pass_arg"))  # jinja2 passes its context first
+
+    @wraps(function)
+    def metered(*args: Any, **kwargs: Any) -> Any:
+        return _paid(function(*args[:own], *_pay_ahead(name, cost, args[own:], kwargs), **kwargs))
+
+    return metered
+
+
+class Sandbox(ImmutableSandboxedEnvironment):
+    """An environment whose templates are made by ``metered`` and run by ``render``."""
+
+    intercepted_binops = frozenset(ImmutableSandboxedEnvironment.default_binop_table)
+
+    def __init__(self, filters: Mapping[str, Callable[..., Any]], **options: Any) -> None:
+        super().__init__(optimized=False, **options)
+        self.filters.update(filters)
+        tables: tuple[dict[str, Any], ...] = self.filters, self.tests, self.binop_table
+        for table in tables:
+            table.update({n: _metered(n, f, costs.OPERATIONS.get(n)) for n, f in table.items()})
+        self.filters.update({each.__name__: each for each in (_paid, _steps, _searched)})
+
+    def call(self, context: Context, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+        """Call a function, macro or method for a template."""
+        if isinstance(function, jinja2.Undefined):
+            return function()
+        method = getattr(function, "__wrapped__", function)  # the sandbox wraps `str.format`
+        name, subject = getattr(method, "__name__", ""), getattr(method, "__self__", None)
+        given = {k: v for k, v in kwargs.items() if k not in {"_loop_vars", "_block_vars"}}
+        _, *paid = _pay_ahead(name, costs.METHODS.get(name), (subject, *args), given)
+        return _paid(super().call(context, function, *paid, **kwargs))
+
+    def getitem(self, obj: Any, argument: Any) -> Any:
+        """Look up an item for a template, or for a filter with an ``attribute``."""
+        return super().getitem(obj, _paid(argument))
+
+    def metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
+        """Compile a template, with payments wherever the sandbox has no hook of its own."""
+        tree = self.parse(text)
+        for node in list(tree.find_all(nodes.Node)):
+            _add_payments(node)
+        tree.set_lineno(1).set_environment(self)
+        return self.from_string(tree, functions)
+
+
+def _through(function: Callable[..., Any], node: nodes.Expr, *args: int) -> nodes.Expr:
+    return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
+
+
+def _add_payments(node: nodes.Node) -> None:
+    match node:
+        case nodes.For() | nodes.Macro() | nodes.CallBlock():
+            count = sum(1 for _ in node.find_all(nodes.Node))
+            node.body.insert(0, nodes.ExprStmt(_through(_steps, nodes.Const(None), count)))
+            if isinstance(node, nodes.For):
+                node.iter = _through(_paid, node.iter)
+                node.test = node.test and _through(_steps, node.test, count)
+        case nodes.Output() | nodes.Concat():
+            node.nodes = [_through(_paid, each) for each in node.nodes]
+        case nodes.List() | nodes.Tuple(ctx="load"):
+            node.items = [_through(_paid, each) for each in node.items]
+        case nodes.Pair():
+            node.key, node.value = _through(_paid, node.key), _through(_paid, node.value)
+        case nodes.Compare() | nodes.Operand():
+            searched = isinstance(node, nodes.Operand) and node.op in {"in", "notin"}
+            node.expr = _through(_searched if searched else _paid, node.expr)
+        case nodes.Getitem(arg=nodes.Slice()):
+            node.node = _through(_paid, node.node)
+        case _:
+            pass
+
+
+def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
+    """Render a template with a fresh budget. Raises ``OverBudget``, and what the template does."""
+    token = _left.set(MAX_STEPS * STEP)
+    try:
+        return template.render(variables)
+    finally:
+        _left.reset(token)
