@@ -43,6 +43,7 @@ def run(options: Options) -> None:
     from bridge.processes import refuse_new_privileges
     from bridge.publish import Publishing
     from bridge.publish.outlets import outlets
+    from bridge.publish.vault_status import VaultStatus
     from bridge.pulse import Pulse
     from bridge.servers.vault import Vault
 
@@ -59,7 +60,8 @@ def run(options: Options) -> None:
     )
     vault = Vault(configuration.settings.vault)
     pulse = Pulse()
-    publishing = Publishing((*outlets(pulse, log), *([screen] if screen else [])), log)
+    status = VaultStatus(lambda: vault, log)
+    publishing = Publishing((*outlets(pulse, log), status, *([screen] if screen else [])), log)
     hangups, unwritten = _Hangups(), Unwritten()
     while True:
         publishing.configure(configuration)
@@ -83,6 +85,7 @@ def run(options: Options) -> None:
             pulse.refused = ()
             log.info(Event.CONFIGURATION_RELOADED)
             if configuration.settings.vault != former.settings.vault:
+                status.close()  # while its login is valid
                 vault.close()
                 vault = Vault(configuration.settings.vault)
         except ConfigError as error:
@@ -162,11 +165,14 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
     old version, and the time. Without a terminal, each step is logged. If another bridge leads,
     `sync` follows that one's work.
     """
+    from bridge.model.leadership import TTL
     from bridge.publish import Publishing
+    from bridge.publish.vault_status import VaultStatus
     from bridge.report.exits import exit_code
     from bridge.report.origin import has_leases, print_leader
     from bridge.report.status import print_status, status_json
     from bridge.report.under_way import left_over
+    from bridge.servers.vault import Vault
 
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
@@ -174,14 +180,23 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
 
     screen = options.screen(first="Looking at Vault and the swarm")
     configuration = options.load()
-    publishing = Publishing([screen], logs.logger())  # so that no terminal ends a rotation
+    vault, log = Vault(configuration.settings.vault), logs.logger()
+    status = VaultStatus(lambda: vault, log)
+    publishing = Publishing([screen, status], log)  # so that no terminal ends a rotation
     publishing.configure(configuration)
     plan, finished = None, False
-    with closing(publishing), open_loop(configuration) as loop, suppress(Cancelled):
+    with (
+        closing(vault),
+        closing(publishing),
+        open_loop(configuration, vault) as loop,
+        suppress(Cancelled),
+    ):
         screen.is_ending = lambda: loop.ended
         plan, finished = loop.sync(
             timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed
         )
+        if finished:
+            status.close(patience=TTL)  # no later cycle catches up
     conditions = plan.conditions if plan else ()
     if options.as_json:
         print_json(status_json(conditions) | {"finished": finished})

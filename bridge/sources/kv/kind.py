@@ -12,6 +12,7 @@ from bridge.keys.values import Role, VaultPath
 from bridge.model.desired import Desired, KvLease
 from bridge.model.findings import Finding, Level, to_grant
 from bridge.model.identity import Identity
+from bridge.model.labels import PREFIX
 from bridge.model.rule import CAPABILITIES, Rule
 from bridge.model.source import Source
 from bridge.model.timestamps import instant
@@ -226,7 +227,12 @@ def read_document(raw: Mapping[str, Any]) -> KvDocument:
     }
     for created in (raw["created_time"], *(version.created for version in versions.values())):
         instant(created)
-    return KvDocument(intern(raw["created_time"]), int(raw["current_version"]), versions)
+    return KvDocument(intern(raw["created_time"]), int(current), versions, _annotations(custom))
+
+
+def _annotations(custom: object) -> tuple[tuple[str, str], ...]:
+    pairs = custom.items() if isinstance(custom, Mapping) else ()
+    return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
 
 
 def _created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:

@@ -1,0 +1,114 @@
+"""The command ``wait``, which follows a rotation through the status in Vault."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+
+import click
+
+from bridge.cli.option_values import seconds
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, print_json
+
+
+def _path(text: str) -> str:
+    parts = text.strip().strip("/").split("/")
+    if not parts[1:] or {"", ".", ".."} & set(parts) or not text.strip().isprintable():
+        raise click.BadParameter("a mount and a path below it are needed, as for `vault kv get`")
+    return "/".join(parts)
+
+
+def _version(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
+    if text is not None and not re.fullmatch(r"[vV]?[1-9]\d{0,18}", text.strip(), re.ASCII):
+        raise click.BadParameter("a version's number is needed, as in 7 or v7")
+    return None if text is None else int(text.strip().lstrip("vV"))
+
+
+@command
+@click.argument("path", metavar="MOUNT/PATH", callback=lambda _c, _o, text: _path(text))
+@click.option(
+    "--version",
+    metavar="N",
+    callback=_version,
+    help="The version to wait for; by default the one that is current at the start.",
+)
+@click.option(
+    "--until",
+    type=click.Choice(("running", "unused")),
+    default="running",
+    show_default=True,
+    help="`running`: all tasks have the version. `unused`: and the former value may be revoked.",
+)
+@click.option(
+    "--timeout",
+    metavar="DURATION",
+    default="30m",
+    show_default=True,
+    callback=seconds,
+    help="Time after which it gives up.",
+)
+@click.option(
+    "--status",
+    "prefixes",
+    metavar="MOUNT/PREFIX",
+    multiple=True,
+    callback=lambda _c, _o, texts: tuple(map(_path, texts)),
+    help="The bridges' `vault.status`; may be repeated. By default `bridge-status` in the path's"
+    " mount and in `secret`.",
+)
+@click.option(
+    "--instance",
+    "instances",
+    metavar="NAME",
+    multiple=True,
+    help="Wait for exactly these instances, each of which must mirror the path; may be repeated."
+    " By default all that have a status.",
+)
+@click.pass_obj
+def wait(
+    options: Options,
+    *,
+    path: str,
+    version: int | None,
+    until: str,
+    timeout: float,
+    prefixes: tuple[str, ...],
+    instances: tuple[str, ...],
+) -> None:
+    """Wait until all swarms run a version of a path; needs only Vault.
+
+    It reads what bridges with `vault.status` write. Address and token are found as the `vault`
+    command finds them. For a database credential, name the path of its `lease.rotate_on`.
+
+    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
+    time, or nothing mirrors the path. 4: Vault or a bridge is away, or the status cannot be read.
+    """
+    from bridge.cli.wait.environment import connect
+    from bridge.cli.wait.follow import exit_code, follow
+    from bridge.cli.wait.reader import Reader
+
+    with connect(os.environ) as vault:
+        reader = Reader(vault, path, prefixes, instances)
+        goal = reader.goal(version, until_unused=until == "unused")
+        what = f"v{goal.wanted.version} of {path}"
+        say(f"Waiting for {what}", err=True)
+        verdicts = follow(lambda: reader.poll(goal), timeout, lambda line: say(line, err=True))
+    code = exit_code(verdicts)
+    if options.as_json:
+        results = [
+            {"instance": instance or None, "secret": secret or None}
+            | {"result": verdict.result, "message": verdict.message, "to_do": verdict.to_do}
+            for (instance, secret), verdict in verdicts.items()
+        ]
+        asked = {"path": path, "version": goal.wanted.version, "until": until}
+        print_json(asked | {"exit_code": code, "results": results})
+    elif code:
+        say(f"{what} is not confirmed. Do not revoke the former value.")
+        for to_do in dict.fromkeys(verdict.to_do for verdict in verdicts.values() if verdict.to_do):
+            say(f"To do: {to_do}")
+    else:
+        more = " The former value is no longer needed." if goal.until_unused else ""
+        say(f"The rotation to {what} has reached all tasks.{more}")
+    sys.exit(code)

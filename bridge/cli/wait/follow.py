@@ -1,0 +1,62 @@
+"""Polls until the verdicts on a rotation are final."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+
+from bridge import encode
+from bridge.clock import boot_clock
+from bridge.errors import Exit, VaultUnreachable
+from bridge.report.vault_status.verdict import EXIT_CODES, Result, Verdict
+
+Verdicts = Mapping[tuple[str, str], Verdict]
+"""By instance and secret; a name is empty in a verdict on all of them."""
+
+PERIOD = 1.0
+
+_FINAL_AFTER = {Result.DONE: 0.0, Result.SKIPPED: 0.0, Result.HELD: 3.0, Result.AWAY: 30.0}
+"""Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
+
+
+def follow(
+    poll: Callable[[], Verdicts],
+    timeout: float,
+    show: Callable[[str], None],
+    clock: Callable[[], float] = boot_clock,
+    sleep: Callable[[float], None] = time.sleep,
+) -> Verdicts:
+    """Show each change; return the verdicts at a failure, when all are final, or at the timeout."""
+    deadline = clock() + timeout
+    before: Verdicts = {}
+    since: dict[tuple[tuple[str, str], Result], float] = {}
+    while True:
+        try:
+            verdicts, pause = poll(), PERIOD
+        except VaultUnreachable as error:
+            verdicts = {("", ""): Verdict(Result.AWAY, error.message)}
+            pause = max(PERIOD, error.retry_after)
+        for key, verdict in verdicts.items():
+            if key not in before or before[key].message != verdict.message:
+                show(
+                    encode.line(
+                        ": ".join(filter(None, ("/".join(key).strip("/"), verdict.message)))
+                    )
+                )
+        before, now = verdicts, clock()
+        since = {
+            (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
+            for key, verdict in verdicts.items()
+        }
+        final = (r in _FINAL_AFTER and now - at >= _FINAL_AFTER[r] for (_, r), at in since.items())
+        if exit_code(verdicts) == Exit.ROLL_FAILED or all(final):
+            return verdicts
+        if now >= deadline:
+            show(f"Timed out after {timeout:g}s")
+            return verdicts
+        sleep(min(pause, deadline - now))
+
+
+def exit_code(verdicts: Verdicts) -> Exit:
+    """Return the highest code that applies."""
+    return max((EXIT_CODES[verdict.result] for verdict in verdicts.values()), default=Exit.HELD)

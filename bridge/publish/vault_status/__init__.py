@@ -1,0 +1,117 @@
+"""The outlet that keeps the status in Vault, in a thread and on a connection of its own."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from bridge.cancellation import Cancellation
+from bridge.clock import boot_clock
+from bridge.config import Configuration
+from bridge.logs import where
+from bridge.model.cycle_report import CycleReport
+from bridge.model.events import Event
+from bridge.model.leadership import TTL
+from bridge.model.settings import StatusSettings
+from bridge.servers.vault import Vault
+
+TICK = 0.5
+"""Seconds between two rounds of writes; of the cycles in between only the last is written."""
+
+
+class VaultStatus:
+    """Writes the status while this bridge leads.
+
+    Args:
+        vault: Returns the bridge's session, whose login and rate limit it shares.
+    """
+
+    name = "vault_status"
+
+    def __init__(self, vault: Callable[[], Vault], log: Any) -> None:
+        self._vault, self._log = vault, log
+        self._worker: _Worker | None = None
+
+    def configure(self, configuration: Configuration) -> None:
+        """Start, keep or stop writing."""
+        if self._worker and _place(self._worker.configuration) == _place(configuration):
+            self._worker.configuration = configuration
+            return
+        self.close()
+        if settings := configuration.settings.vault.status:
+            vault = self._vault().beside(Cancellation().in_place())
+            self._worker = _Worker(vault, settings, configuration, self._log)
+            self._worker.start()
+
+    def publish(self, report: CycleReport) -> None:
+        """Hand a cycle to the thread."""
+        if self._worker:
+            self._worker.cycles.append((report, self._worker.configuration, boot_clock()))
+
+    def close(self, patience: float = 1.0) -> None:
+        """Write what is left within ``patience`` seconds, and mark the heartbeat as stopped."""
+        if self._worker:
+            self._worker.stop(patience)
+            self._worker = None
+
+
+def _place(configuration: Configuration) -> object:
+    return configuration.settings.vault, configuration.desired.instance
+
+
+class _Worker(threading.Thread):
+    """Lets the heartbeat live only as long as cycles succeed."""
+
+    def __init__(
+        self, vault: Vault, settings: StatusSettings, configuration: Configuration, log: Any
+    ) -> None:
+        from bridge.publish.vault_status.writer import Writer  # noqa: PLC0415 - only if it is on
+
+        super().__init__(name="vault status", daemon=True)
+        self.configuration = configuration
+        self.cycles: deque[tuple[CycleReport, Configuration, float]] = deque(maxlen=1)
+        self._vault, self._log = vault, log
+        self._writer = Writer(vault.session, settings, configuration.desired.instance, log)
+        self._stopping = threading.Event()
+        self._leads_until = self._deadline = 0.0
+        self._crashed = False
+
+    def stop(self, patience: float) -> None:
+        self._deadline = boot_clock() + patience
+        self._stopping.set()
+        self.join(patience + 1.0)
+
+    def run(self) -> None:
+        more = False
+        while not self._stopping.wait(0 if more else TICK):
+            more = self._round()
+        while self._round() and boot_clock() < self._deadline:
+            pass
+        self._writer.resign("Stopped", "the bridge has exited")
+        self._vault.disconnect()
+
+    def _round(self) -> bool:
+        try:
+            if self.cycles:
+                self._take(*self.cycles.pop())
+            if boot_clock() < self._leads_until:
+                return self._writer.write()
+            self._writer.resign("Failing", f"no cycle has finished for {TTL:g}s")
+        except Exception as error:  # noqa: BLE001 - the next cycle may be written
+            if not self._crashed:
+                self._log.error(Event.OUTLET_FAILED, outlet=VaultStatus.name, error=where(error))
+            self._crashed, self._leads_until = True, 0.0
+        return False
+
+    def _take(self, report: CycleReport, configuration: Configuration, at: float) -> None:
+        self._leads_until = 0.0
+        if report.leads and report.world and report.plan:
+            now = report.at + boot_clock() - at
+            self._writer.follow(configuration, report.world, report.plan, now)
+            self._leads_until = at - report.took + TTL
+        elif report.trouble:
+            self._writer.resign("Failing", report.trouble)
+        else:
+            self._writer.resign("Stopped", "another bridge is taking over")

@@ -1,0 +1,299 @@
+"""Brings the status in Vault up to date, a few requests at a time.
+
+Each write is check-and-set, and a leader writes the heartbeat first. So a former leader cannot
+overwrite its successor, and the heartbeat's version tells whether anybody else has written.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from math import inf
+from typing import Any, Generic, TypeVar
+
+from bridge.clock import boot_clock
+from bridge.config import Configuration
+from bridge.errors import LoginRefused, VaultError, VaultUnreachable
+from bridge.model.events import Event
+from bridge.model.labels import PREFIX
+from bridge.model.plan import Plan
+from bridge.model.settings import StatusSettings
+from bridge.model.source import Source
+from bridge.model.vault_view import KvDocument, VaultView
+from bridge.model.world import World
+from bridge.processes import this_host
+from bridge.report.vault_status.documents import (
+    ALL,
+    HEARTBEAT,
+    INDEX,
+    INTERVAL,
+    SECRETS,
+    Heartbeat,
+    TriggerEntry,
+    parse,
+)
+from bridge.report.vault_status.projection import Projection, project
+from bridge.servers.vault.documents import Documents, Stored, WrittenMeanwhile
+from bridge.servers.vault.session import Session
+
+SLICE = 0.5
+"""Seconds of writing after which a newer cycle is looked at."""
+
+MAX_BACKOFF = 15.0
+MAX_OUTDATED = 20
+"""The most documents that a heartbeat names, since each name goes into Vault's audit log."""
+
+_CONFLICT = "bridges of two swarms write this status: give each swarm its own `instance`"
+_K = TypeVar("_K")
+
+
+class _Backlog(Generic[_K]):
+    """Tries each new write once, and retries failed ones in turn until one fails again.
+
+    So a thousand refused writes cost one request for each pause, and hold up no other write.
+    """
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._failed: dict[_K, tuple[object, str]] = {}
+        self._pause = self._retry_at = self._quiet_until = 0.0
+
+    @property
+    def error(self) -> str:
+        return min((error for _, error in self._failed.values()), default="")
+
+    def work(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
+        """Write for a slice of time; return whether more can be written at once."""
+        now = self._clock()
+        failed = self._failed = {key: last for key, last in self._failed.items() if key in due}
+        if now < self._quiet_until:
+            return False
+        if not failed:
+            self._pause = 0.0
+        new = {key: None for key in due if key not in failed or failed[key][0] != due[key]}
+        for key in new | dict.fromkeys(failed if now >= self._retry_at else ()):
+            if self._clock() > now + SLICE:
+                return True
+            failed.pop(key, None)
+            try:
+                write(key)
+            except VaultError as error:
+                failed[key] = due[key], str(error)
+                if self._back_off(error) or key not in new:
+                    break
+        return False
+
+    def _back_off(self, error: VaultError) -> bool:
+        """Delay the retries; return whether new writes must wait too."""
+        self._pause = min(max(1.0, 2 * self._pause), MAX_BACKOFF)
+        self._retry_at = self._clock() + max(self._pause, getattr(error, "retry_after", 0.0))
+        everywhere = isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere
+        self._quiet_until = self._retry_at if everywhere else 0.0
+        return everywhere
+
+
+@dataclass(frozen=True, slots=True)
+class _Known:
+    """A document as Vault has it, and when to read it again."""
+
+    version: int = 0
+    document: object = None
+    until: float = -inf
+
+
+class Writer:
+    """Keeps the documents of one instance. Only one thread may use it.
+
+    Args:
+        clock: Monotonic seconds.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        settings: StatusSettings,
+        instance: str,
+        log: Any,
+        clock: Callable[[], float] = boot_clock,
+    ) -> None:
+        self._session, self._log, self._clock = session, log, clock
+        self._store = Documents(session, settings.mount)
+        self._folder = f"{settings.prefix}/{instance}/"
+        self._annotation_key = PREFIX + instance if settings.annotate else ""
+        self._id = uuid.uuid4().hex
+        self._wanted = Projection({}, {})
+        self._view = VaultView(as_of=0.0, paths={})
+        self._trigger: TriggerEntry | None = None
+        self._changed: dict[str, float] = {}
+        self._known: dict[str, _Known] = {}
+        self._listed = False
+        self._patched: dict[Source, tuple[str, float]] = {}
+        self._sent: Heartbeat | None = None
+        self._beat = Stored()
+        self._beat_due = self._conflict_until = 0.0
+        self._beats, self._documents, self._removals = (_Backlog[str](clock) for _ in range(3))
+        self._annotations = _Backlog[Source](clock)
+        self._errors: list[str] = []
+
+    def follow(self, configuration: Configuration, world: World, plan: Plan, now: float) -> None:
+        """Take a cycle that this bridge led; ``now`` is on the clock of its view of Vault."""
+        before, at = self._wanted.documents, self._clock()
+        self._wanted = project(configuration.desired, world, plan)
+        self._changed = {
+            key: self._changed.get(key, 0.0) if before.get(key) in (None, document) else at
+            for key, document in self._wanted.documents.items()
+        }
+        self._view = world.vault
+        self._patched = {
+            source: patched
+            for source, patched in self._patched.items()
+            if world.vault.asked_at(source) <= patched[1] + now - at
+        }
+        trigger = configuration.settings.vault.trigger
+        seen = world.vault.triggered
+        self._trigger = TriggerEntry(trigger.mount, trigger.path, seen) if trigger else None
+
+    def write(self) -> bool:
+        """Write some of what is due; return whether to call it again at once."""
+        if self._sent is None:
+            self._keep_heartbeat()
+        elif self._clock() >= self._beat_due and not self._beats.error:
+            self._doubt_one()
+        more = self._documents.work(self._due_documents(), self._write_document)
+        self._keep_heartbeat()
+        more = more or self._annotations.work(self._due_annotations(), self._annotate)
+        more = more or self._removals.work(self._due_removals(), self._remove)
+        self._report()
+        return more
+
+    def resign(self, state: str, message: str) -> None:
+        """Withdraw the heartbeat, unless another bridge has written one since."""
+        if self._sent is None:
+            return
+        last = replace(self._heartbeat(), state=state, message=message)
+        self._sent = None
+        with suppress(VaultError):  # then it expires
+            self._beat = self._store.write(
+                self._folder + HEARTBEAT, asdict(last), self._beat.version
+            )
+
+    def _report(self) -> None:
+        backlogs = (self._beats, self._documents, self._annotations, self._removals)
+        errors = [backlog.error for backlog in backlogs]
+        errors.append(_CONFLICT if self._clock() < self._conflict_until else "")
+        before = self._errors or [""] * len(errors)
+        for message in {now for now, was in zip(errors, before, strict=True) if now and not was}:
+            self._log.warning(Event.STATUS_WRITE_FAILED, message=message)
+        if any(before) and not any(errors):
+            self._log.info(Event.STATUS_WRITE_RESUMED)
+        self._errors = errors
+
+    # --- the heartbeat ---------------------------------------------------------------------------
+
+    def _heartbeat(self) -> Heartbeat:
+        outdated = tuple(key for key in self._wanted.documents if not self._is_current(key))
+        conflict = self._clock() < self._conflict_until
+        return Heartbeat(
+            state="Conflict" if conflict else "Running",
+            message=_CONFLICT if conflict else self._documents.error,
+            host=this_host(),
+            writer=self._id,
+            interval=INTERVAL,
+            outdated=(ALL,) if len(outdated) > MAX_OUTDATED else outdated,
+            index_version=self._known.get(INDEX, _Known()).version,
+            trigger=self._trigger,
+        )
+
+    def _keep_heartbeat(self) -> None:
+        beat = self._heartbeat()
+        if beat != self._sent or self._clock() >= self._beat_due or self._beats.error:
+            self._beats.work({self._folder + HEARTBEAT: beat}, self._write_heartbeat)
+
+    def _write_heartbeat(self, path: str) -> None:
+        if self._beat.version:
+            with suppress(WrittenMeanwhile):
+                self._send_heartbeat(path, self._beat.version)
+                return
+        stored = self._store.read(path)
+        other = parse(Heartbeat, stored.data)
+        ours, later = other and other.writer == self._id, stored.created > self._beat.created
+        if self._sent and other and later and not ours:
+            # This bridge has led its swarm all along, so that one leads another.
+            self._conflict_until = self._clock() + 2.5 * INTERVAL
+        if stored.created != self._beat.created and not (ours and later):
+            self._known, self._listed = {}, False  # another leader, or Vault was restored
+        self._beat = stored
+        self._send_heartbeat(path, stored.version)
+
+    def _send_heartbeat(self, path: str, cas: int) -> None:
+        beat = self._heartbeat()
+        self._beat = self._store.write(path, asdict(beat), cas)
+        self._sent, self._beat_due = beat, self._clock() + INTERVAL
+
+    # --- documents -------------------------------------------------------------------------------
+
+    def _is_current(self, key: str) -> bool:
+        known, wanted = self._known.get(key), self._wanted.documents[key]
+        return bool(known and wanted and known.until > self._clock() and known.document == wanted)
+
+    def _doubt_one(self) -> None:
+        """Have the document that was read longest ago read again: somebody may have deleted it."""
+        key = next((key for key in self._known if self._wanted.documents.get(key)), None)
+        if key:
+            self._known[key] = _Known()
+
+    def _due_documents(self) -> dict[str, object]:
+        wanted = self._wanted.documents
+        due = (key for key in wanted if wanted[key] and not self._is_current(key))
+        return {key: wanted[key] for key in sorted(due, key=lambda key: -self._changed[key])}
+
+    def _write_document(self, key: str) -> None:
+        wanted, path = self._wanted.documents[key], self._folder + key
+        assert wanted  # noqa: S101 - only those are due
+        known = self._known.pop(key, _Known())
+        self._known[key] = _Known()  # a write without an answer may have been carried out
+        if known.until <= self._clock():
+            stored = self._store.read(path)
+            # It is not known how much is left of a limited lifetime, so that is written anew.
+            found = parse(type(wanted), stored.data) if stored.lifetime == inf else None
+            known = _Known(stored.version, found, inf)
+        if known.document != wanted:
+            stored = self._store.write(path, asdict(wanted), known.version)
+            known = _Known(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
+        self._known[key] = known
+
+    def _due_removals(self) -> dict[str, object]:
+        gone = self._known.keys() - self._wanted.documents.keys()
+        return dict.fromkeys(gone if self._listed else [SECRETS])
+
+    def _remove(self, key: str) -> None:
+        if key != SECRETS:
+            self._known[key] = _Known()
+            self._store.delete(self._folder + key)
+            del self._known[key]
+            return
+        for name in self._store.names(self._folder + SECRETS):
+            if not name.endswith("/"):
+                self._known.setdefault(SECRETS + name, _Known())
+        self._listed = True
+
+    # --- annotations -----------------------------------------------------------------------------
+
+    def _due_annotations(self) -> dict[Source, object]:
+        wanted = self._wanted.annotations if self._annotation_key else {}
+        return {source: text for source, text in wanted.items() if text != self._annotation(source)}
+
+    def _annotation(self, source: Source) -> str | None:
+        """Return what a path has by its last poll, or by our patch if that came later."""
+        if source in self._patched:
+            return self._patched[source][0]
+        document = self._view.at(source)
+        found = document.annotations if isinstance(document, KvDocument) else ()
+        return dict(found).get(self._annotation_key)
+
+    def _annotate(self, source: Source) -> None:
+        text = self._wanted.annotations[source]
+        Documents(self._session, source.mount).annotate(source.place, self._annotation_key, text)
+        self._patched[source] = text, self._clock()

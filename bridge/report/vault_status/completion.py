@@ -1,0 +1,95 @@
+"""Which version do all tasks have, and may the value before it be revoked?
+
+People revoke credentials on these answers, so any doubt means no.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.model.conditions import Condition, ServiceCondition
+from bridge.model.mirror import Mirror
+from bridge.model.reasons import Reason, State
+from bridge.model.service import Service
+from bridge.model.swarm_view import SwarmView
+from bridge.model.wishes import Do
+from bridge.report.vault_status.documents import Former
+
+_MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
+
+
+def complete_version(
+    condition: Condition, mirrors: Sequence[Mirror], swarm: SwarmView
+) -> Mirror | None:
+    """Return the version that every service of a secret has baked on and is healthy on.
+
+    Args:
+        mirrors: The secret's versions, newest first.
+    """
+    used = [m for m in mirrors if m.id in swarm.services_by_secret or m.id in swarm.live_ids]
+    used = used or [mirror for mirror in mirrors if not mirror.outlived][:1]
+    if len(used) != 1 or _is_in_doubt(condition, used[0], swarm):
+        return None
+    return used[0] if all(_runs(each, used[0], swarm) for each in condition.services) else None
+
+
+def _is_in_doubt(condition: Condition, mirror: Mirror, swarm: SwarmView) -> bool:
+    request = swarm.wishes.get(condition.name)
+    rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
+    return rollback or swarm.blind or bool(mirror.asides) or condition.reason in _MAY_BE_INVALID
+
+
+def _runs(condition: ServiceCondition, mirror: Mirror, swarm: SwarmView) -> bool:
+    service = swarm.service_by_name.get(condition.name)
+    if service is None or mirror.id not in service.secret_ids or mirror.open_record(service.id):
+        return False
+    if condition.state == State.ROLLING or condition.reason == Reason.SERVICE_UNHEALTHY:
+        return False
+    return _tasks_have(service, mirror, swarm)
+
+
+def _tasks_have(service: Service, mirror: Mirror, swarm: SwarmView) -> bool:
+    tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if t.live and not t.ghost]
+    if any(mirror.id not in task.secret_ids for task in tasks):
+        return False  # such as a task with the hand-made secret from before the bridge
+    needed = 0 if service.reruns else service.desired_tasks
+    return not needed or (bool(mirror.good) and sum(task.running for task in tasks) >= needed)
+
+
+def former_value(complete: Mirror | None, mirrors: Sequence[Mirror], swarm: SwarmView) -> Former:
+    """Return what became of the value that services had before the complete version."""
+    if complete is None:
+        return "in use"
+    if not complete.leased and swarm.used_ids.isdisjoint(mirror.id for mirror in mirrors):
+        return "none"  # without a service no version becomes good, and none is marked as unused
+    return _replaced_value(complete, mirrors, swarm)
+
+
+def _replaced_value(complete: Mirror, mirrors: Sequence[Mirror], swarm: SwarmView) -> Former:
+    others = [mirror for mirror in mirrors if mirror.identity != complete.identity]
+    same = _same_bytes(complete, mirrors)
+    # After `vault kv rollback` the preceding version is the bad one, which was never good.
+    replaced = next((mirror for mirror in others if mirror.good), None)
+    if replaced.id in same if replaced else complete.same:
+        return "unchanged"
+    if not all(_is_retired(m, complete, swarm) for m in others if m.id not in same):
+        return "in use"
+    return "unused" if others else "none"
+
+
+def _same_bytes(complete: Mirror, mirrors: Sequence[Mirror]) -> set[str]:
+    """Return the ids of the Docker secrets with the same content; each names an earlier one."""
+    same = {complete.id}
+    for mirror in mirrors:
+        if mirror.identity == complete.identity or {mirror.id, mirror.same} & same:
+            same |= {mirror.id, mirror.same} - {""}
+    return same
+
+
+def _is_retired(mirror: Mirror, complete: Mirror, swarm: SwarmView) -> bool:
+    if mirror.leased:
+        return bool(mirror.leased.ended)
+    if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:
+        return False
+    never_marked = mirror.outlived or mirror.identity.source != complete.identity.source
+    return bool(mirror.unused) or never_marked

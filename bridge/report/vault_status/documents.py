@@ -1,0 +1,147 @@
+"""The documents below ``<prefix>/<instance>/``, which a bridge writes and ``wait`` reads.
+
+Readers and bridges are upgraded separately: add fields with defaults, and change none. A version
+is identified by Vault's ``created_time``, since a path that is deleted counts from 1 again.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cache
+from typing import Any, Literal, TypeVar
+
+from pydantic import TypeAdapter, ValidationError
+
+HEARTBEAT = "bridge"
+INDEX = "index"
+SECRETS = "secrets/"
+ALL = "*"
+
+INTERVAL = 60
+"""Seconds between two heartbeats."""
+
+Rollout = Literal["idle", "in progress", "held"]
+Former = Literal["none", "in use", "unchanged", "unused"]
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """A version's number, and when Vault created it."""
+
+    version: int
+    created: str
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceStatus:
+    """One service of a secret, as in ``status --json``."""
+
+    name: str
+    version: int | None
+    state: str
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class SecretStatus:
+    """The document of one secret.
+
+    Attributes:
+        seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
+        complete: The version that every task has and is healthy on.
+        former: What became of the value that ``complete`` replaced.
+    """
+
+    source: str
+    rotate_on: str | None
+    state: str
+    reason: str
+    message: str
+    vault_version: int | None
+    running_version: int | None
+    unused: tuple[int, ...]
+    services: tuple[ServiceStatus, ...]
+    rollout: Rollout
+    seen: Version | None
+    complete: Version | None
+    failed: tuple[Version, ...]
+    former: Former
+    summary: str = ""
+    to_do: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class TreeEntry:
+    """What tells whether a tree will mirror a path that it has not listed yet."""
+
+    folder: str
+    name: str
+    include: tuple[str, ...]
+    exclude: tuple[str, ...]
+    mirror_all: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Index:
+    """What an instance mirrors.
+
+    Attributes:
+        paths: The names of the secrets, by ``MOUNT/PATH``.
+        unresolved: The reason for each requested name without a secret, and each tree in trouble.
+    """
+
+    paths: dict[str, tuple[str, ...]]
+    trees: tuple[TreeEntry, ...]
+    unresolved: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class TriggerEntry:
+    """The path of ``poll.trigger``, and the ``created_time`` of its last version that was read."""
+
+    mount: str
+    path: str
+    seen: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Heartbeat:
+    """Vouches for the other documents of an instance. Vault's ``created_time`` dates it.
+
+    Attributes:
+        state: ``Running``, or why no document can be trusted: ``Stopped``, ``Failing``,
+            ``Conflict``.
+        writer: A random id of the writing process.
+        outdated: The documents that it does not vouch for, or ``ALL``.
+        index_version: Makes the heartbeat change with the index, so readers may cache that.
+    """
+
+    state: str
+    message: str
+    host: str
+    writer: str
+    interval: int
+    outdated: tuple[str, ...]
+    index_version: int
+    trigger: TriggerEntry | None
+
+    def vouches_for(self, key: str) -> bool:
+        """Return whether a document was up to date when this was written."""
+        return ALL not in self.outdated and key not in self.outdated
+
+
+_T = TypeVar("_T")
+
+
+def parse(kind: type[_T], data: object) -> _T | None:
+    """Return the document that Vault's data holds; None if it is not one of this kind."""
+    try:
+        document: _T = _adapter(kind).validate_python(data)  # type: ignore[arg-type]
+    except ValidationError:
+        return None
+    return document
+
+
+@cache
+def _adapter(kind: type) -> TypeAdapter[Any]:
+    return TypeAdapter(kind)

@@ -1,0 +1,238 @@
+"""Turns one cycle into the documents and annotations that Vault should have."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from bridge.decide.resolve import resolve
+from bridge.model.actions import CreateSecret, MintGeneration
+from bridge.model.conditions import Condition, ServiceCondition
+from bridge.model.desired import Desired, DesiredSecret
+from bridge.model.mirror import Mirror
+from bridge.model.plan import Plan
+from bridge.model.reasons import Reason, State
+from bridge.model.set_aside import By
+from bridge.model.source import Source
+from bridge.model.vault_view import NOT_YET, KvDocument, Unreadable, VaultView
+from bridge.model.world import World
+from bridge.report.vault_status import wording
+from bridge.report.vault_status.completion import complete_version, former_value
+from bridge.report.vault_status.documents import (
+    INDEX,
+    SECRETS,
+    Index,
+    Rollout,
+    SecretStatus,
+    ServiceStatus,
+    TreeEntry,
+    Version,
+)
+from bridge.sources.static.source import StaticRoles
+
+MAX_ANNOTATION = 512
+"""Bytes that Vault allows in a value of custom metadata."""
+
+_TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
+_LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
+_NEXT_POLL = re.compile(r"; next \w+ at \S+$")
+
+
+@dataclass(frozen=True, slots=True)
+class Projection:
+    """What Vault should have.
+
+    Attributes:
+        documents: By path below the instance. None: the source was not read, so the stored
+            document stays and is not vouched for. Else each restart would rewrite all of them.
+        annotations: The summary of each KV source that exists.
+    """
+
+    documents: Mapping[str, Index | SecretStatus | None]
+    annotations: Mapping[Source, str]
+
+
+def project(configured: Desired, world: World, plan: Plan) -> Projection:
+    """Return the status of an instance after a cycle."""
+    secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
+    causes = _causes(plan)
+    documents: dict[str, SecretStatus | None] = {}
+    paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
+    summaries: defaultdict[Source, dict[str, str]] = defaultdict(dict)
+    unresolved: dict[str, str] = {}
+    for condition in plan.conditions:
+        name = condition.name
+        mirrors = world.swarm.mirrors_of(configured.instance, name)
+        if name not in secrets and not mirrors:
+            unresolved[name] = condition.reason
+            continue
+        secret = _Secret(condition, secrets.get(name), mirrors, world, causes.get(name))
+        status = documents[SECRETS + name] = secret.status() if secret.was_read else None
+        for path in dict.fromkeys(secret.paths()):
+            paths[path] += (name,)
+        if status and secret.desired and isinstance(world.vault.at(secret.source), KvDocument):
+            summaries[secret.source][name] = status.summary
+    trees = tuple(
+        TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
+        for tree in configured.trees
+    )
+    return Projection(
+        {INDEX: Index(dict(paths), trees, unresolved), **documents},
+        {source: _annotation(by_name) for source, by_name in summaries.items()},
+    )
+
+
+def _causes(plan: Plan) -> dict[str, Reason]:
+    """Return why each secret's current version is not mirrored; an earlier failure hides that."""
+    causes = {h.secret: h.reason for h in plan.holds if not (h.service or h.waits)}
+    actions = (action for chain in plan.chains for action in chain)
+    new = (a.secret for a in actions if isinstance(a, CreateSecret | MintGeneration))
+    return causes | dict.fromkeys(new, Reason.NEW_VERSION)
+
+
+def _annotation(summaries: Mapping[str, str]) -> str:
+    text, *others = set(summaries.values())
+    if others:
+        # Good news last, where the limit cuts.
+        ordered = sorted(summaries.items(), key=lambda item: _is_good_news(item[1]))
+        text = " | ".join(f"{name}: {summary}" for name, summary in ordered)
+    if len(text.encode()) <= MAX_ANNOTATION:
+        return text
+    return text.encode()[: MAX_ANNOTATION - 3].decode(errors="ignore") + "..."
+
+
+def _is_good_news(summary: str) -> bool:
+    return bool(re.match(r"v\d+ is (in use|mirrored)(?!.*needed)", summary))
+
+
+@dataclass(frozen=True, slots=True)
+class _Secret:
+    """One secret in one cycle; ``desired`` is None if it has left the configuration."""
+
+    condition: Condition
+    desired: DesiredSecret | None
+    mirrors: Sequence[Mirror]
+    world: World
+    cause: Reason | None
+
+    @property
+    def source(self) -> Source:
+        return self.desired.source if self.desired else self.mirrors[0].identity.source
+
+    @property
+    def rotate_on(self) -> Source | None:
+        return self.desired.lease.rotate_on if self.desired else None
+
+    @property
+    def was_read(self) -> bool:
+        found = self.world.vault.at(self.source)
+        unknown = isinstance(found, Unreadable) and (found == NOT_YET or found.everywhere)
+        return self.desired is None or not unknown
+
+    def paths(self) -> Iterator[str]:
+        """Yield the paths that it follows, and former ones whose value is still in use."""
+        sources = [m.identity.source for m in self.mirrors if m.id in self.world.swarm.used_ids]
+        sources += filter(None, (self.source, self.rotate_on)) if self.desired else ()
+        for source in sources:
+            if isinstance(source, StaticRoles):
+                yield from (f"{source.mount}/static-creds/{role}" for role in source.roles)
+            else:
+                yield _path(source)
+
+    def status(self) -> SecretStatus:
+        condition, swarm = self.condition, self.world.swarm
+        complete = complete_version(condition, self.mirrors, swarm)
+        status = SecretStatus(
+            source=_path(self.source),
+            rotate_on=_path(self.rotate_on) if self.rotate_on else None,
+            state=condition.state,
+            reason=condition.reason,
+            message=self._message(),
+            vault_version=condition.vault_version,
+            running_version=condition.running_version,
+            unused=condition.unused,
+            services=tuple(
+                ServiceStatus(s.name, s.version, s.state, s.reason) for s in condition.services
+            ),
+            rollout=self._rollout(),
+            seen=_current(self.rotate_on or self.source, self.world.vault),
+            complete=_version(complete) if complete else None,
+            failed=tuple(_version(mirror) for mirror in self.mirrors if _failed_on(mirror)),
+            former=former_value(complete, self.mirrors, swarm),
+        )
+        reason = self.cause or self._trouble() or condition.reason
+        in_use = [m.identity.version for m in reversed(self.mirrors) if m.id in swarm.live_ids]
+        return replace(
+            status,
+            summary=wording.summary(status, self._failure(status.seen), reason, in_use),
+            to_do=wording.to_do(condition, self.desired, self._restorable()),
+        )
+
+    def _message(self) -> str:
+        """Return the message without lease ids and accessors, which Vault's errors may quote."""
+        message = _NEXT_POLL.sub("", _LEASE_ID.sub(r"\1...", self.condition.message))
+        for leased in filter(None, (mirror.leased for mirror in self.mirrors)):
+            for hidden in filter(None, (leased.lease, leased.accessor)):
+                message = message.replace(hidden, "...")
+        return message
+
+    def _trouble(self) -> Reason | None:
+        if self.condition.state in (State.HELD, State.DEGRADED):
+            return self.condition.reason
+        reasons = (service.reason for service in self.condition.services)
+        return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None
+
+    def _rollout(self) -> Rollout:
+        parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
+        moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
+        if moving or self.cause == Reason.NEW_VERSION:
+            return "in progress"
+        return "held" if self._trouble() else "idle"
+
+    def _failure(self, seen: Version | None) -> str:
+        swarm = self.world.swarm
+        current = next((m for m in self.mirrors if self.source.leased or _version(m) == seen), None)
+        if current is None or not (ids := _failed_on(current)):
+            return ""
+        failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
+        users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
+        users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
+        return wording.failure(
+            current.identity.version,
+            sorted(service.name for service in failed),
+            rolled_back=not users if "" in ids else users.isdisjoint(ids),
+        )
+
+    def _restorable(self) -> int | None:
+        """Return an earlier good version that tasks still use, so it was hardly revoked."""
+        vault, used = self.world.vault, self.world.swarm.used_ids
+        document = vault.at(self.source)
+        if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
+            return None
+        readable = self.source.versions(document, vault.as_of)
+        good = (m.identity for m in self.mirrors if m.good and not m.asides and m.id in used)
+        return next(
+            (v.version for v in good if v in readable and v.version < document.current), None
+        )
+
+
+def _failed_on(mirror: Mirror) -> list[str]:
+    """Return the ids of the services that a version failed on; an empty id stands for all."""
+    return [service for service, mark in mirror.asides.items() if mark.by == By.FAILURE]
+
+
+def _current(source: Source, vault: VaultView) -> Version | None:
+    document = vault.at(source)
+    if not isinstance(document, KvDocument) or document.current not in document.versions:
+        return None
+    return Version(document.current, document.versions[document.current].created)
+
+
+def _version(mirror: Mirror) -> Version:
+    return Version(mirror.identity.version, mirror.identity.created)
+
+
+def _path(source: Source) -> str:
+    return f"{source.mount}/{source.place}"

@@ -1,0 +1,72 @@
+"""The policy rules for writing the status in Vault, and for reading it."""
+
+from __future__ import annotations
+
+from bridge.model.desired import Desired
+from bridge.model.rule import Rule
+from bridge.model.settings import VaultSettings
+from bridge.sources.kv.source import KvPath
+
+
+def bridge_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the bridge's rules, which leave the status of other instances out."""
+    status = vault.status
+    if status is None:
+        return ()
+    own = f"{status.prefix}/{desired.instance}"
+    why = "write the summary; this also allows changing other custom metadata of the path"
+    annotated = _metadata_paths(desired, requests=False) if status.annotate else {}
+    return (
+        Rule(
+            f"{status.mount}/data/{own}/*",
+            ("create", "read", "update"),
+            "write the status",
+            glob=True,
+        ),
+        Rule(
+            f"{status.mount}/metadata/{own}/secrets/*",
+            ("delete", "list"),
+            "remove the status of secrets that are gone",
+            glob=True,
+        ),
+        *(
+            Rule(path, ("patch",), why, ("custom_metadata",), glob)
+            for path, glob in annotated.items()
+        ),
+    )
+
+
+def reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the rules for ``wait`` and for reading the status. None gives access to a value."""
+    status, trigger = vault.status, vault.trigger
+    if status is None:
+        return ()
+    rules = [
+        Rule(f"{status.mount}/data/{status.prefix}/*", ("read",), "read the status", glob=True),
+        Rule(
+            f"{status.mount}/metadata/{status.prefix}/*",
+            ("list", "read"),
+            "find all instances",
+            glob=True,
+        ),
+    ]
+    why = "see which version to wait for"
+    for path, glob in _metadata_paths(desired, requests=True).items():
+        rules.append(Rule(path, ("list", "read") if glob else ("read",), why, glob=glob))
+    if trigger:
+        why = "optional: make the bridge read the path, and prove that it runs"
+        rules.append(
+            Rule(f"{trigger.mount}/data/{trigger.path}", ("create", "read", "update"), why)
+        )
+    return tuple(rules)
+
+
+def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
+    """Return those of KV sources and trees, each with whether it is a glob.
+
+    Args:
+        requests: Include the paths of ``rotate_on``.
+    """
+    sources = desired.sources if requests else [secret.source for secret in desired.secrets]
+    trees = {f"{tree.place.mount}/metadata/{tree.place.place}*": True for tree in desired.trees}
+    return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}

@@ -1,0 +1,249 @@
+"""What the documents of one instance say about a rotation. Pure.
+
+Success needs positive evidence: a recent heartbeat that vouches for the index and for each
+document, and documents that have seen Vault's current version. All times are Vault's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from bridge import encode
+from bridge.errors import Exit
+from bridge.model.desired import Content, Format, Tree
+from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
+from bridge.model.spans import largest_unit
+from bridge.model.timestamps import moment
+from bridge.report.vault_status.documents import (
+    HEARTBEAT,
+    INDEX,
+    SECRETS,
+    Heartbeat,
+    Index,
+    SecretStatus,
+    Version,
+)
+from bridge.sources.kv.source import KvPrefix
+
+LEEWAY = 15.0
+"""Seconds by which a heartbeat may be late, or ahead of the Vault node that tells the time."""
+
+
+class Result(StrEnum):
+    """Where one secret or one instance stands."""
+
+    DONE = "done"
+    SKIPPED = "skipped"
+    ROLLING = "rolling"
+    HELD = "held"
+    UNCONFIRMED = "unconfirmed"
+    AWAY = "away"
+    FAILED = "failed"
+
+
+EXIT_CODES = {
+    Result.DONE: Exit.DONE,
+    Result.SKIPPED: Exit.DONE,
+    Result.ROLLING: Exit.HELD,
+    Result.HELD: Exit.HELD,
+    Result.UNCONFIRMED: Exit.UNREACHABLE,
+    Result.AWAY: Exit.UNREACHABLE,
+    Result.FAILED: Exit.ROLL_FAILED,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """A result with its explanation; ``lasted`` is how many seconds it is known to be so."""
+
+    result: Result
+    message: str
+    to_do: str = ""
+    lasted: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """What is waited for.
+
+    Attributes:
+        wanted: Its ``created`` is empty for a generation of a role.
+        current: Vault's current version; None for a role.
+    """
+
+    path: str
+    wanted: Version
+    current: Version | None
+    until_unused: bool = False
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Instance:
+    """The documents of one instance; None for those that are missing or not understood.
+
+    Attributes:
+        folder: ``MOUNT/PREFIX/INSTANCE``.
+        age: Seconds since the heartbeat was written.
+        answered: False while the heartbeat is older than our write to the trigger.
+    """
+
+    folder: str
+    heartbeat: Heartbeat | None
+    age: float
+    answered: bool
+    index: Index | None
+    secrets: Mapping[str, SecretStatus | None]
+
+
+def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
+    """Return a verdict by secret, or under the empty name one on the whole instance.
+
+    The result is empty if a running instance does not mirror the path.
+    """
+    beat, index = instance.heartbeat, instance.index
+    if beat is None:
+        return {"": Verdict(Result.AWAY, "it has no readable heartbeat", _retire(instance))}
+    absence = _absence(instance, beat)
+    if index is None or not beat.vouches_for(INDEX):
+        return {"": absence or _outdated(beat, INDEX)}
+    if absence:
+        if instance.secrets or beat.state == "Conflict" or any(_trees(goal.path, index)):
+            return {"": absence}
+        return {"": Verdict(Result.SKIPPED, "it is away, and did not mirror this path")}
+    found = {**dict(_expected(goal.path, index)), **_secrets(goal, instance, beat)}
+    if not instance.answered and (found or any(_trees(goal.path, index))):
+        return {"": Verdict(Result.UNCONFIRMED, "the bridge has not answered yet")}
+    return found
+
+
+def _absence(instance: Instance, beat: Heartbeat) -> Verdict | None:
+    late = instance.age - beat.interval - LEEWAY
+    if beat.state != "Running":
+        to_do = "" if beat.state == "Conflict" else _retire(instance)
+        return Verdict(Result.AWAY, f"{beat.state}: {beat.message}", to_do, instance.age)
+    if late > 0:
+        message = f"no heartbeat from {beat.host} for {largest_unit(instance.age)}"
+        return Verdict(Result.AWAY, message, _retire(instance), late)
+    if instance.age < -LEEWAY:
+        return Verdict(Result.AWAY, "its heartbeat is dated in the future: check Vault's clocks")
+    return None
+
+
+def _retire(instance: Instance) -> str:
+    commands = "; ".join(
+        encode.shell("vault", "kv", "metadata", "delete", f"{instance.folder}/{key}")
+        for key in (HEARTBEAT, INDEX)
+    )
+    return f"tell the swarm's operators. Only if that swarm is gone for good: `{commands}`"
+
+
+def _outdated(beat: Heartbeat, key: str) -> Verdict:
+    if beat.vouches_for(key):
+        return Verdict(Result.AWAY, f"the document {key} is missing or not understood")
+    if beat.message:
+        return Verdict(Result.AWAY, f"its status is outdated: {beat.message}")
+    return Verdict(Result.UNCONFIRMED, "the bridge is bringing its status up to date")
+
+
+def _trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
+    """Yield each tree that covers a path, and the name that the path has in it."""
+    for entry in index.trees:
+        tree = Tree(
+            place=KvPrefix("", "", ""),
+            content=Content(format=Format.JSON),
+            name=entry.name,
+            include=entry.include,
+            exclude=entry.exclude,
+            mirror_all=entry.mirror_all,
+        )
+        relative = path.removeprefix(entry.folder)
+        if relative != path and tree.has(relative):
+            yield tree, tree.name_of(relative)
+
+
+def _expected(path: str, index: Index) -> Iterator[tuple[str, Verdict]]:
+    """Yield the secrets that trees will make of a path once they have listed it."""
+    for tree, name in _trees(path, index):
+        if name in index.unresolved or (tree.mirror_all and path not in index.paths):
+            reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
+            if reason in (None, Reason.LABEL_MISTAKEN, Reason.PATH_MISSING, Reason.LOOKING_AGAIN):
+                yield name, Verdict(Result.UNCONFIRMED, "its tree has not listed the path yet")
+            else:
+                result = Result.AWAY if reason in VAULT_AWAY else Result.HELD
+                yield name, Verdict(result, f"its tree does not mirror the path ({reason})")
+
+
+def _secrets(goal: Goal, instance: Instance, beat: Heartbeat) -> dict[str, Verdict]:
+    # One field of a path may stay, such as a user name, as long as another one has changed.
+    changed = any(s and s.former in ("unused", "in use") for s in instance.secrets.values())
+    return {
+        name: _secret(goal, status, changed=changed)
+        if status and beat.vouches_for(SECRETS + name)
+        else _outdated(beat, SECRETS + name)
+        for name, status in instance.secrets.items()
+    }
+
+
+def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+    moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
+    if moved or status.reason in NOT_CONFIGURED:
+        return Verdict(
+            Result.HELD, "tasks use this path's value, but the bridge no longer follows it"
+        )
+    if goal.current and status.seen != goal.current:
+        return _unseen(goal.current, status)
+    complete = _matches(goal, status, status.complete)
+    if not complete and any(_matches(goal, status, failed) for failed in status.failed):
+        return _told(Result.FAILED, status)
+    if goal.path == status.source and goal.current not in (None, goal.wanted):
+        return _superseded(goal, status, complete=complete)
+    if complete:
+        return _completed(goal, status, changed=changed)
+    return _incomplete(goal, status)
+
+
+def _matches(goal: Goal, status: SecretStatus, version: Version | None) -> bool:
+    if version is None:
+        return False
+    if goal.path == status.rotate_on:  # any credential issued after the request answers it
+        return moment(version.created) > moment(goal.wanted.created)
+    return version == goal.wanted if goal.current else version.version == goal.wanted.version
+
+
+def _unseen(current: Version, status: SecretStatus) -> Verdict:
+    """Judge a document that predates the current version: most of its holds do too."""
+    if status.reason in VAULT_AWAY:
+        return _told(Result.AWAY, status)
+    if status.reason in (Reason.PERMISSION_DENIED, Reason.VAULT_REFUSED):
+        return _told(Result.HELD, status)
+    return Verdict(Result.UNCONFIRMED, f"the bridge has not seen v{current.version} yet")
+
+
+def _superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Verdict:
+    """Judge an earlier version. A later one may bring the former value back, so none is unused."""
+    if complete and status.rollout == "held" and not goal.until_unused:
+        return Verdict(Result.DONE, status.summary)
+    message = f"v{goal.wanted.version} is superseded: {status.summary}"
+    return Verdict(Result.HELD, message, "wait for the current version")
+
+
+def _completed(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+    if goal.until_unused and status.former == "in use":
+        held = status.rollout == "held" and status.reason != Reason.PAUSED
+        return _told(Result.HELD if held else Result.ROLLING, status)
+    if goal.until_unused and status.former == "unchanged" and not changed:
+        return Verdict(Result.HELD, status.summary, "do not revoke the former value: it is in use")
+    return Verdict(Result.DONE, status.summary)
+
+
+def _incomplete(goal: Goal, status: SecretStatus) -> Verdict:
+    if goal.current is None and (status.vault_version or 0) > goal.wanted.version:
+        return _superseded(goal, status, complete=False)
+    return _told(Result.HELD if status.rollout == "held" else Result.ROLLING, status)
+
+
+def _told(result: Result, status: SecretStatus) -> Verdict:
+    detail = f" ({status.message})" if status.message else ""
+    return Verdict(result, status.summary + detail, status.to_do)

@@ -1,0 +1,101 @@
+"""The summary of a secret and what to do about it, for a reader who has only Vault."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge import encode
+from bridge.model.conditions import Condition
+from bridge.model.desired import DesiredSecret
+from bridge.model.reasons import Reason, State
+from bridge.model.source import Source
+from bridge.report.remedies import remedy_of
+from bridge.report.rows import few
+from bridge.report.vault_status.documents import SecretStatus
+
+_FORMER = {
+    "none": "",
+    "in use": "; the former value is still needed",
+    "unchanged": "; its value is the same as before",
+    "unused": "; the former value is unused",
+}
+_NEEDS_A_VERSION = (
+    Reason.PATH_MISSING,
+    Reason.NO_VERSION,
+    Reason.VERSION_DESTROYED,
+    Reason.VERSION_WENT_BACK,
+    Reason.OVERDUE,
+)
+_BAD_VERSION = (
+    Reason.ROLL_FAILED,
+    Reason.FAILED_ELSEWHERE,
+    Reason.NO_WAY_BACK,
+    Reason.SET_ASIDE,
+    Reason.FIELD_MISSING,
+    Reason.FIELD_NOT_TEXT,
+    Reason.CONTENT_EMPTY,
+    Reason.CONTENT_TOO_LARGE,
+    Reason.NOT_BASE64,
+    Reason.FORMAT_CANNOT_HOLD,
+    Reason.TEMPLATE_FAILED,
+)
+
+
+def failure(version: int, services: Sequence[str], *, rolled_back: bool) -> str:
+    """Return the part of a summary that says where a version failed."""
+    where = f" on {few(services)}" if services else ""
+    return f"v{version} failed{where}{' and was rolled back' if rolled_back else ''}"
+
+
+def summary(status: SecretStatus, failed: str, reason: Reason, in_use: Sequence[int]) -> str:
+    """Return one line, which stays the same while a rollout goes from task to task.
+
+    Args:
+        failed: See ``failure``; empty unless the current version has failed.
+        reason: Why the current version is held, if it is.
+        in_use: The versions that tasks have.
+    """
+    versions = " and ".join(f"v{number}" for number in in_use) or "no version"
+    used = f"{versions} {'are' if len(in_use) > 1 else 'is'} in use"
+    current = f"v{status.vault_version}" if status.vault_version else "the secret"
+    if failed:
+        return f"{failed}; {used}"
+    if status.rollout == "held":
+        return f"{current} is held ({reason}); {used}"
+    if status.complete is None or status.state != State.SYNCED:
+        return f"{current} is being rolled out"
+    return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
+
+
+def to_do(condition: Condition, secret: DesiredSecret | None, good: int | None) -> str:
+    """Return the next step, as a ``vault`` command where one helps.
+
+    Args:
+        good: The version of the path that ``vault kv rollback`` can restore, if any.
+    """
+    reason = condition.reason
+    if condition.state in (State.SYNCED, State.ROLLING) and reason != Reason.OVERDUE:
+        return ""
+    if secret and secret.kind == "kv" and (advice := _for_kv(condition, secret.source, good)):
+        return advice
+    if secret and secret.lease.rotate_on and reason in (Reason.OVERDUE, Reason.GENERATIONS_FAILED):
+        return f"request a new credential: `{_kv('put', secret.lease.rotate_on)} reason=rotate`"
+    remedy = remedy_of(condition)
+    return remedy and f"for the swarm's operators: {remedy}"
+
+
+def _for_kv(condition: Condition, source: Source, good: int | None) -> str:
+    put = f"`{_kv('put', source)} @fields.json`"
+    back = f", or go back: `{_kv('rollback', source, f'-version={good}')}`" if good else ""
+    if condition.reason in _BAD_VERSION:
+        return f"do not revoke the former value. Write a corrected one: {put}{back}"
+    if condition.reason == Reason.VERSION_DELETED:
+        undelete = _kv("undelete", source, f"-versions={condition.vault_version}")
+        return f"a deletion changes no service. Restore the version: `{undelete}`{back}"
+    return f"write a new version: {put}" if condition.reason in _NEEDS_A_VERSION else ""
+
+
+def _kv(command: str, source: Source, *flags: str) -> str:
+    namespace = [f"-namespace={source.namespace}"] if source.namespace else []
+    path = f"{source.mount}/{source.place}"
+    return encode.shell("vault", "kv", command, *namespace, *flags, path)
