@@ -33,7 +33,17 @@ settings.load_profile("noisy machines")
 # With the default of 700, a fifth of the time to collect the tests goes into looking for garbage.
 gc.set_threshold(20_000)
 
-_LONGEST_FIRST = ("docs", "model", "integration", "cli", "contract", "bench", "page", "unit")
+_LONGEST_FIRST = (
+    "docs",
+    "compatibility",
+    "model",
+    "integration",
+    "cli",
+    "contract",
+    "bench",
+    "page",
+    "unit",
+)
 
 
 @pytest.hookimpl(trylast=True)

@@ -1,0 +1,43 @@
+"""Reads recorded engine objects. As a script, it prints what the release on the path reads."""
+
+import dataclasses
+import json
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from unittest.mock import Mock
+
+import bridge.config  # noqa: F401 - registers the kinds of sources
+
+try:
+    from bridge.observe_swarm import look_at_swarm
+except ImportError:  # bc1d07f
+    from bridge.observe import look_at_swarm
+
+
+def view_of(folder):
+    stored = json.loads((folder / "swarm.json").read_text())
+    answers = {"tasks": [], "nodes": [], **stored}
+    swarm = Mock(**{f"{call}.return_value": answer for call, answer in answers.items()})
+    return look_at_swarm(swarm, "shop-bridge", 0.0)
+
+
+def values_of(view):
+    """Return the values read from each object, without the names that the code has for them."""
+    parts = {m.docker_name: m for m in view.mirrors}
+    parts |= {name: getattr(view, name, None) for name in ("verdicts", "wishes", "pauses", "audit")}
+    return {name: sorted(_leaves(part)) for name, part in parts.items()}
+
+
+def _leaves(value):
+    if dataclasses.is_dataclass(value):
+        value = [getattr(value, field.name) for field in dataclasses.fields(value) if field.compare]
+    elif isinstance(value, Mapping):
+        value = list(value.items())
+    if isinstance(value, list | tuple | frozenset):
+        return [leaf for part in value for leaf in _leaves(part)]
+    return [str(value)] if value else []
+
+
+if __name__ == "__main__":
+    print(json.dumps(values_of(view_of(Path(sys.argv[1]))), indent=1))
