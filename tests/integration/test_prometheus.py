@@ -84,6 +84,8 @@ def test_what_happens_is_seen_while_many_look(
     lab.vault.write(lab.mount, "pw", password="poison")
     place = {"secret": lab.name("pw"), "service": lab.name("web")}
     prometheus.wait_until_firing("VaultBridgeRollFailed", **place)
+    problems = dict(dashboard_queries())["Needs attention"]
+    eventually(lambda: len(prometheus.query(problems)) == 1)
     with _in_the_way(scrapes.port, 50), _Scraping(scrapes) as scraping:
         lab.rotate("pw")
         leased.ask()
@@ -95,6 +97,8 @@ def test_what_happens_is_seen_while_many_look(
     leased.settle_on(2)
     assert "<title>both valid for " in scrapes.get("/")[1]
     empty = {expression: panel for panel, expression in dashboard_queries()}
+    del empty[problems]
+    eventually(lambda: not prometheus.query(problems))
     eventually(lambda: _drop_answered(prometheus, empty))
     promtool("check", "metrics", given=scrapes.get("/metrics")[1])
     leased.note_canaries()

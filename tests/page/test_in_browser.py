@@ -40,6 +40,17 @@ def test_everybody_can_use_it(server: PageServer, tab: OpenTab) -> None:
         page.set_viewport_size({"width": 1280, "height": 720})
 
 
+def test_a_failed_version_reads_as_failed_with_its_whole_cause(server, tab):
+    server.known = page_scenes.failed().known()
+    page = tab(viewport={"width": 920, "height": 700}).page
+    page.goto(server.address)
+    row = page.locator("#s-report_db_password")
+    assert "v5 failed, rolled back" in row.inner_text()
+    assert "→" not in row.inner_text()
+    assert "exit (1)" in row.inner_text()
+    assert row.locator(".note").evaluate("note => note.scrollHeight <= note.clientHeight")
+
+
 def test_a_thousand_secrets_are_searched_at_once(server: PageServer, tab: OpenTab) -> None:
     """``expect`` is not used here: it describes all that the page has, again and again."""
     server.known = page_scenes.many().known()

@@ -339,7 +339,7 @@ def rolling() -> Scene:
 def failed() -> Scene:
     """Return secrets of which some failed, are held, or are paused."""
     scene = rolling()
-    error = 'task: non-zero exit (1): FATAL: password authentication failed for user "report"'
+    error = "Swarm rolled the service back; a task reported: task: non-zero exit (1)"
     mark = SetAside(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene.kv(
         "report_db_password",

@@ -259,7 +259,7 @@ def test_what_failed_says_what_to_do_and_who_wrote_what_down() -> None:
     assert re.fullmatch(r"report_db_password@5-[a-z2-7]{4}", newest.id)
     (mark,) = row.details.marks
     assert mark.what == "v5 on report_worker set aside: it failed"
-    assert "password authentication failed" in mark.why
+    assert "non-zero exit (1)" in mark.why
     paused = rows(seen(page_scenes.failed()))["legacy_ftp_password"].details
     assert paused
     assert [(m.what, m.at, m.why) for m in paused.marks] == [

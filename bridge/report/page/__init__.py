@@ -20,9 +20,9 @@ ALL_DETAILS = 40
 """Most rows for which the page contains all details. With more, it has only the requested ones."""
 
 _TITLES = {
-    Standing.NEEDS: "Needs somebody",
-    Standing.MOVES: "Moves",
-    Standing.WAITS: "Waits",
+    Standing.NEEDS: "Needs attention",
+    Standing.MOVES: "Rolling",
+    Standing.WAITS: "Waiting",
     Standing.CURRENT: "Current",
 }
 _CAUSES = 4

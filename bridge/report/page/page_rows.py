@@ -12,6 +12,7 @@ from bridge.model.leased import Life
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import NOBODY_AWAITED, NOT_CONFIGURED, VAULT_AWAY, State
 from bridge.model.service import Service
+from bridge.model.set_aside import FAILURES
 from bridge.model.timestamps import moment
 from bridge.model.vitals import words_of_vault
 from bridge.model.world import World
@@ -91,7 +92,23 @@ def row_of(condition: Condition, scene: Scene) -> Row:
         quiet=standing == Standing.CURRENT or _is_told_above(condition, scene),
         moved=_moved(condition, scene) if standing == Standing.MOVES else None,
         services=tuple(Dot(service.name, service.state) for service in condition.services),
+        setback=_setback(condition, scene),
     )
+
+
+def _setback(condition: Condition, scene: Scene) -> str:
+    """A version counts as rolled back only once no task has it."""
+    newest = next(iter(scene.mirrors_of(condition.name)), None)
+    if newest is None or not newest.asides or condition.state == State.SYNCED:
+        return ""
+    version = newest.identity.version
+    if condition.vault_version not in (None, version):
+        return ""
+    failed = any(mark.by in FAILURES for mark in newest.asides.values())
+    words = f"v{version} {'failed' if failed else 'set aside'}"
+    if newest.id in scene.world.swarm.live_ids:
+        return f"{words}, still in use"
+    return f"{words}, rolled back" if newest.records or any(newest.asides) else words
 
 
 def details_of(condition: Condition, scene: Scene) -> Details:

@@ -69,7 +69,7 @@ def _answer(seen: CycleReport, rows: Sequence[Row]) -> Headline:
     tone = next((_TONES[standing] for standing in _TONES if asked[standing]), Tone.GOOD)
     of = [row for row in rows if row.reason not in NOT_CONFIGURED]
     text = _current(sum(row.is_current is True for row in of), len(of))
-    return Headline(tone, text, detail or "Nothing moves, nobody is needed.")
+    return Headline(tone, text, detail or "Nothing needs attention.")
 
 
 def _without_vault(world: World, detail: str) -> Headline:
@@ -80,9 +80,9 @@ def _without_vault(world: World, detail: str) -> Headline:
 
 
 _VERBS = {
-    Standing.NEEDS: ("needs somebody", "need somebody"),
-    Standing.MOVES: ("moves", "move"),
-    Standing.WAITS: ("waits", "wait"),
+    Standing.NEEDS: ("needs attention", "need attention"),
+    Standing.MOVES: ("is rolling", "are rolling"),
+    Standing.WAITS: ("is waiting", "are waiting"),
 }
 _TONES = {Standing.NEEDS: Tone.BAD, Standing.MOVES: Tone.MOVES, Standing.WAITS: Tone.WAITS}
 

@@ -229,6 +229,7 @@ class Row:
         quiet: Whether its reason needs no message: all is well, or a banner shows it.
         moved: Tasks on the new version, and how many shall be; None if nothing is rolled.
         details: None if the page does not contain them.
+        setback: Says that the newest version failed or was rolled back; else empty.
     """
 
     name: str
@@ -246,6 +247,7 @@ class Row:
     moved: tuple[int, int] | None
     services: tuple[Dot, ...]
     details: Details | None = None
+    setback: str = ""
 
     @property
     def text(self) -> str:
