@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import socketserver
+import ssl
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import requests
 
 from bridge.clock import boot_clock
 from bridge.errors import BridgeError, SwarmUnreachable
+from bridge.http_files import server_context
 from bridge.model.content.payload import Concealed
 from bridge.model.settings import DockerSettings
 from bridge.servers.swarm import Swarm, connection
@@ -244,3 +248,40 @@ def test_a_socket_that_we_may_not_use_comes_with_the_remedy(
     swarm.close()
     assert "unix:///run/x/docker.sock" in str(caught.value)
     assert "run as root or in the socket's group (`docker`)" in str(caught.value)
+
+
+def test_a_private_ca_is_accepted_and_chain_and_name_are_verified(tmp_path):
+    """The CA has no keyUsage extension, which Python 3.13 refuses by default."""
+    ours, other = Authority(tmp_path / "ours"), Authority(tmp_path / "other")
+    cert, key = map(str, ours.issue("engine"))
+    context = server_context(cert, key)
+    context.load_verify_locations(ours.file)
+    context.verify_mode = ssl.CERT_REQUIRED
+    ours.file.write_text(ours.file.read_text(), encoding="utf-16")
+
+    def info(host, ca):
+        with closing(Swarm(DockerSettings(host, False, str(ca), cert, key))) as swarm:
+            swarm.info()
+
+    with closing(FakeEngine(tls=context)) as engine:
+        info(engine.address, ours.file)
+        for host, ca, words in (
+            (engine.address, other.file, r"verify failed: .*docker\.ca_file"),
+            (engine.address.replace("127.0.0.1", "localhost"), ours.file, "mismatch.*by a name"),
+            (engine.address, key, "engine.key cannot be loaded"),
+        ):
+            with pytest.raises(SwarmUnreachable, match=words):
+                info(host, ca)
+        assert engine.versions("/info") == ["1.41"]
+
+
+@pytest.mark.parametrize(
+    ("tls", "url"), [(False, "http://[::1]:2375"), (True, "https://[::1]:2376")]
+)
+def test_a_host_without_a_port_gets_dockers(tmp_path, monkeypatch, tls, url):
+    sent = Mock(side_effect=requests.exceptions.ConnectionError)
+    monkeypatch.setattr(requests.Session, "send", sent)
+    ca_file = str(Authority(tmp_path / "ca").file) if tls else ""
+    with pytest.raises(SwarmUnreachable):
+        Swarm(DockerSettings("tcp://[::1]", plaintext=not tls, ca_file=ca_file)).info()
+    assert sent.call_args.args[0].url == f"{url}/version"

@@ -36,7 +36,9 @@ class FakeEngine:
         folder: For its socket; None for a port.
     """
 
-    def __init__(self, folder: Path | None = None, api: str = "1.41", least: str = "1.12") -> None:
+    def __init__(
+        self, folder: Path | None = None, api: str = "1.41", least: str = "1.12", tls=None
+    ) -> None:
         self.api = api
         self.least = least
         self.requests: list[str] = []
@@ -53,6 +55,8 @@ class FakeEngine:
             self.address = f"unix://{folder}/fake.sock"
         else:
             tcp = _TcpServer(("127.0.0.1", 0), handler)
+            if tls:
+                tcp.socket = tls.wrap_socket(tcp.socket, server_side=True)
             self._server = tcp
             self.address = f"tcp://127.0.0.1:{tcp.server_address[1]}"
         threading.Thread(target=self._server.serve_forever, args=(0.02,), daemon=True).start()
