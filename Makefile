@@ -5,6 +5,7 @@
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
+PIP_STAMP := $(VENV)/.python
 STAMP := $(VENV)/.installed
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
 # when it is free.
@@ -18,13 +19,17 @@ HOUSE := tests/house $(CORE)
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-delivery acceptance test-vault test-engines bench docs docs-site lock image clean
+.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-delivery acceptance test-vault test-python test-engines bench docs docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
-$(STAMP): requirements/dev.txt pyproject.toml
+$(STAMP): requirements/dev.txt pyproject.toml tests/support/packages.sh
 	@sh tests/support/packages.sh
+	@$(MAKE) --silent $(PIP_STAMP)
+	@touch $@
+
+$(PIP_STAMP): requirements/dev.txt pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
 		{ echo "Python 3.11 or newer is needed; name one with PYTHON=..." >&2; exit 1; }
 	@echo "Creating the virtual environment $(VENV) ..."
@@ -38,11 +43,13 @@ $(STAMP): requirements/dev.txt pyproject.toml
 setup: $(STAMP) ## Install missing system packages (as root on Debian or Ubuntu) and the virtual environment
 	@echo "Everything is installed."
 
-demo: $(STAMP) ## Watch three rotations on real servers; about a minute
-	@$(BIN)/python -m demo
-
-playground: $(STAMP) ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
-	@$(BIN)/python -m demo --shell
+demo: ## Watch three rotations and a rollback on real servers; about a minute
+playground: ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
+demo playground:
+	@sh demo/requirements.sh $(PYTHON)
+	@[ -n "$$DOCKER_HOST" ] || sh tests/support/packages.sh $@
+	@$(MAKE) --silent $(PIP_STAMP)
+	@$(BIN)/python -m demo $(if $(filter playground,$@),--shell)
 
 test: $(STAMP) ## Run linters, type checks and all tests, on real servers
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
@@ -93,6 +100,12 @@ test-vault: export BRIDGE_TEST_VAULT ?= $(CURDIR)/$(HASHICORP)
 test-vault: $(STAMP) $(if $(BRIDGE_TEST_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server
 	$$BRIDGE_TEST_VAULT version
 	$(PYTEST) $(ON_VAULT)
+
+IMAGE_PYTHON := build/python3.13
+test-python: $(STAMP) $(HASHICORP) ## Run TLS, templates and a rotation under Python 3.13, which the image has
+	@[ -d $(IMAGE_PYTHON) ] || micromamba create --quiet --yes --prefix $(CURDIR)/$(IMAGE_PYTHON) --channel conda-forge python=3.13 >/dev/null
+	@$(MAKE) --no-print-directory test-vault PYTHON=$(IMAGE_PYTHON)/bin/python VENV=build/venv3.13 \
+		ON_VAULT="-n 3 -m 'not acceptance' tests/integration/test_behind_proxy.py tests/unit/test_connection.py tests/unit/model/content"
 
 test-engines: $(STAMP) ## Check that a roll changes nothing else, on this engine and on the newest ones in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py

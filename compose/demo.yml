@@ -2,8 +2,8 @@
 version: "3.8"
 
 x-service: &service
-  image: busybox:local
-  command: [sh, -c, 'trap "exit 0" TERM; sleep 99999 & wait']
+  image: ${DEMO_IMAGE:-busybox:local}
+  command: [sh, -c, 'grep -qsx wrong /run/secrets/db_password && exit 1; trap "exit 0" TERM; sleep 99999 & wait']
   stop_grace_period: 2s
   healthcheck: {test: [CMD, "true"], interval: 1s, timeout: 5s, retries: 3}
 

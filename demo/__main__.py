@@ -10,9 +10,9 @@ import sys
 import click
 from rich.console import Console
 
-from demo.scene import Scene
+from demo.scene import CannotRun, Scene
 from demo.story import Story
-from tests.support.requirements import missing, postgres_programs
+from tests.support.requirements import missing
 
 ROTATIONS = 3
 
@@ -32,12 +32,15 @@ def main(*, shell: bool) -> None:
     scene = Scene(console)
     try:
         scene.set_up()
-        if shell and postgres_programs():
+        if shell and not missing(engine=False, postgres=True):
             scene.start_database()
         code = _shell(scene, console) if shell else _story(scene, console)
     except KeyboardInterrupt:
         console.print("Stopped.")
         code = 1
+    except CannotRun as error:
+        console.print(f"\n{error}", markup=False)
+        code = 2
     finally:
         scene.close()
     sys.exit(code)

@@ -16,14 +16,15 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from docker.errors import DockerException
 from rich.console import Console
 
 from bridge.config import load
 from bridge.report.policy import writes
 from tests.support.postgres import Postgres
-from tests.support.processes import RunDirectory, eventually
+from tests.support.processes import ENDS_WITH_US, RunDirectory, eventually
 from tests.support.requirements import vault_binary
-from tests.support.swarm import Engine, PrivateSwarm
+from tests.support.swarm import IMAGE, Engine, PrivateSwarm
 from tests.support.vault import VaultServer
 
 ROOT = Path(__file__).parents[1]
@@ -38,6 +39,18 @@ secrets:
     kv: {mount: secret, path: shop/db, field: password}
 """
 """The configuration whose policy and role the bridge gets, as `vault-bridge policy` prints them."""
+
+
+class CannotRun(Exception):
+    """The demo cannot run here; the message says why."""
+
+
+def _has_static_busybox() -> bool:
+    if not (Path("/bin/busybox").exists() and shutil.which("ldd")):
+        return False
+    return bool(
+        subprocess.run(["ldd", "/bin/busybox"], capture_output=True, check=False).returncode
+    )
 
 
 class Scene:
@@ -72,6 +85,7 @@ class Scene:
         self._vault: VaultServer | None = None
         self._database: Postgres | None = None
         self._engine: Engine | None = None
+        self._image, self._added_image = IMAGE, False
         self._bridge: subprocess.Popen[str] | None = None
 
     @property
@@ -119,8 +133,11 @@ class Scene:
             self._engine = self._shared[0]
         elif self._host:
             with self._step(f"your swarm at {self._host}"):
-                self._engine = Engine(self._host)
-                self._engine.import_busybox()
+                try:
+                    self._engine = Engine(self._host)
+                except DockerException as error:
+                    raise CannotRun(f"{error}\nRun it on the manager, with its socket.") from None
+                self._add_image()
         else:
             with self._step("a private Docker engine in Swarm mode"):
                 self._engine = PrivateSwarm(self.folder / "engine")
@@ -153,18 +170,34 @@ class Scene:
             file.write_text(value)
         configuration.unlink()
 
+    def _docker(self, *arguments: str, **environ: str) -> subprocess.CompletedProcess[str]:
+        environ = {**os.environ, "DOCKER_HOST": self.engine.host, **environ}
+        command = ["docker", *arguments]
+        return subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
+
+    def _add_image(self) -> None:
+        """Give the user's engine a busybox: ``$DEMO_IMAGE``, this machine's, or a pulled one."""
+        named = os.environ.get("DEMO_IMAGE")
+        if not named and _has_static_busybox():
+            self._image = f"{self.stack}:demo"
+            self.engine.import_busybox(self._image)
+        else:
+            self._image = named or "busybox:stable"
+            if not self._docker("image", "inspect", self._image).returncode:
+                return
+            if (done := self._docker("pull", self._image)).returncode:
+                raise CannotRun(
+                    f"{self._image} cannot be pulled: {done.stderr.strip()}\n"
+                    "Name a busybox image that this engine has or can pull: DEMO_IMAGE=..."
+                )
+        self._added_image = True
+
     def _deploy(self) -> None:
         node = self.engine.call("GET", "/info")["Swarm"]["NodeID"]
-        command = ["docker", "stack", "deploy", "--resolve-image", "never"]
-        done = subprocess.run(
-            [*command, "-c", str(self._file), self.stack],
-            env={**os.environ, "DOCKER_HOST": self.engine.host, "DEMO_NODE": node},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        command = ("stack", "deploy", "--resolve-image", "never", "-c", str(self._file), self.stack)
+        done = self._docker(*command, DEMO_NODE=node, DEMO_IMAGE=self._image)
         if done.returncode:
-            raise RuntimeError(f"docker stack deploy failed:\n{done.stderr}")
+            raise CannotRun(f"docker stack deploy failed:\n{done.stderr}")
         for service, count in self.replicas.items():
             self.engine.wait_running(service, count)
 
@@ -231,7 +264,7 @@ class Scene:
     def run_bridge(self, hear: Callable[[dict[str, Any]], None]) -> None:
         """Run the bridge; ``hear`` is called with each line of its log."""
         self._bridge = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", "--", *self.command("run")],
+            [*ENDS_WITH_US, *self.command("run")],
             stderr=subprocess.PIPE,
             text=True,
             cwd=ROOT,
@@ -281,6 +314,10 @@ class Scene:
         vault.call("DELETE", "auth/token/roles/swarm-bridge")
 
     def _clear_swarm(self, engine: Engine) -> None:
-        environ = {**os.environ, "DOCKER_HOST": engine.host}
-        subprocess.run(["docker", "stack", "rm", self.stack], env=environ, check=False)
+        self._docker("stack", "rm", self.stack)
         engine.remove(self.stack)
+        if self._added_image:
+            try:  # the engine refuses until the containers are gone
+                eventually(lambda: not self._docker("image", "rm", self._image).returncode, 60)
+            except TimeoutError:
+                self._console.print(f"The image {self._image} is still in use and was not removed.")

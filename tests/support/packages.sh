@@ -1,8 +1,10 @@
 #!/bin/sh
 # Installs the Debian or Ubuntu packages that the demo and the tests run their servers with.
 # Where it may not, it says what to install, and leaves it to them to say what they cannot do.
+# With the argument `demo` or `playground`, it installs only what that needs.
 set -eu
 
+PATH=$PATH:/usr/sbin:/sbin # which only root has by default
 missing=""
 need() { # need COMMAND-OR-FILE PACKAGE
 	command -v "$1" >/dev/null 2>&1 || [ -e "$1" ] || missing="$missing $2"
@@ -13,17 +15,19 @@ need unshare util-linux
 need setpriv util-linux
 need nsenter util-linux
 need ip iproute2
-need openssl openssl
-need ssh openssh-client
-need /usr/sbin/sshd openssh-server
 need iptables iptables
 need faketime faketime
-need /usr/lib/postgresql postgresql
-need /usr/sbin/haproxy haproxy
-need docker-registry docker-registry
-need prometheus prometheus
-need /usr/sbin/debootstrap debootstrap
-need chromium chromium
+[ "${1:-}" = demo ] || need /usr/lib/postgresql postgresql
+if [ $# = 0 ]; then
+	need openssl openssl
+	need ssh openssh-client
+	need /usr/sbin/sshd openssh-server
+	need /usr/sbin/haproxy haproxy
+	need docker-registry docker-registry
+	need prometheus prometheus
+	need /usr/sbin/debootstrap debootstrap
+	need chromium chromium
+fi
 [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || missing="$missing busybox-static"
 "${PYTHON:-python3}" -c 'import ensurepip, venv' 2>/dev/null || missing="$missing python3-venv"
 [ -n "$missing" ] || exit 0

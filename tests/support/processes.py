@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -18,6 +19,9 @@ A test may take longer still, see the time-out of pytest.
 """
 
 _LONGEST_PAUSE = 0.2
+
+ENDS_WITH_US = ("setpriv", "--pdeathsig", "KILL", "--") if shutil.which("setpriv") else ()
+"""Put before a command. The demo also runs without util-linux."""
 
 RARELY_COLLECTED = {"GOGC": "400"}
 """For servers written in Go: they look for garbage four times less often, and use more memory."""
@@ -58,7 +62,7 @@ class Server:
         self.log = log
         with log.open("ab") as output:
             self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", "--", *command],
+                [*ENDS_WITH_US, *command],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -120,8 +120,8 @@ class Engine:
 
     # --- setting up ------------------------------------------------------------------------------
 
-    def import_busybox(self) -> None:
-        """Make the image ``busybox:local`` of the host's static busybox: no registry is needed."""
+    def import_busybox(self, image: str = IMAGE) -> None:
+        """Make an image of the host's static busybox: no registry is needed."""
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tree:
             tree.add("/bin/busybox", "bin/busybox")
@@ -132,7 +132,7 @@ class Engine:
             folder = tarfile.TarInfo("tmp")
             folder.type, folder.mode = tarfile.DIRTYPE, 0o1777
             tree.addfile(folder)
-        name, _, tag = IMAGE.partition(":")
+        name, _, tag = image.partition(":")
         self.api.import_image_from_data(buffer.getvalue(), repository=name, tag=tag)
 
     def create_secret(self, name: str, data: bytes, labels: Mapping[str, str] | None = None) -> str:

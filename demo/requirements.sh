@@ -1,0 +1,26 @@
+#!/bin/sh
+# Checks what the demo needs, before anything is installed. Its argument is the Python to use.
+set -eu
+
+refuse() {
+	printf '%s\n' "$@" >&2
+	exit 2
+}
+
+"$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
+	refuse "The demo needs Python 3.11 or newer; name one with PYTHON=..."
+
+if [ -z "${DOCKER_HOST:-}" ]; then
+	[ "$(id -u) $(uname)" = "0 Linux" ] || refuse \
+		"The demo starts a private Docker engine, which needs root on Linux. Run one of:" \
+		"  sudo make demo" \
+		"  DOCKER_HOST=unix:///var/run/docker.sock make demo    # on your own swarm manager"
+	exit 0
+fi
+
+command -v docker >/dev/null || refuse "The demo needs the docker command: install it."
+docker version >/dev/null ||
+	refuse "No engine answers at $DOCKER_HOST. Correct DOCKER_HOST, or unset it and run: sudo make demo"
+[ "$(docker info --format '{{.Swarm.ControlAvailable}}')" = true ] ||
+	refuse "$DOCKER_HOST is not a swarm manager. Name a manager, or on a test machine run: docker swarm init"
+"$1" -c 'import ensurepip' 2>/dev/null || refuse "The demo needs Python's venv: install python3-venv."
