@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from bridge import encode
 from bridge.clock import Clock
 from bridge.decide.inferred import without_vault
 from bridge.decide.versions.cautions import cautions, way_back, what_is_retried
@@ -26,6 +27,7 @@ from bridge.model.leadership import Holder
 from bridge.model.mirror import Mirror
 from bridge.model.near import nearest
 from bridge.model.reasons import Reason
+from bridge.model.state_size import MAX_REASON, shortened
 from bridge.model.swarm_view import SwarmView
 from bridge.model.timestamps import moment, timestamp
 from bridge.model.window import opening_of
@@ -47,6 +49,8 @@ from bridge.servers.swarm import Swarm
 
 BY_SYNC = "`vault-bridge sync` carries it out"
 
+_MAX_ACCOUNT = 256
+
 RECORDED = 7 * 86400.0
 """Seconds after which a bridge with evidence has surely recorded who ended a pause."""
 
@@ -61,6 +65,12 @@ class WishRefused(BridgeError):
     """An operator asked for something that cannot be done."""
 
     exit_code = Exit.HELD
+
+
+class ReasonTooLong(BridgeError):
+    """The reason of a request exceeds ``MAX_REASON``."""
+
+    exit_code = Exit.USAGE
 
 
 class Operator:
@@ -81,13 +91,14 @@ class Operator:
     ) -> None:
         self._swarm = swarm
         self._desired = desired
-        self._by = by
+        self._by = shortened(by, _MAX_ACCOUNT)
         self._clock = clock or Clock()
 
     def pause(self, name: str, why: str) -> str:
         """Hold the rolls of a secret, or of all secrets if no name is given.
 
-        A pause keeps its time and reason where it is repeated without a reason.
+        A pause keeps its time and reason where it is repeated without a reason. A reason that is
+        too long is cut, not refused: an incident must not wait for a second attempt.
         """
         view = self._look()
         if name:
@@ -95,10 +106,12 @@ class Operator:
         ending = f"vault-bridge resume {name}".rstrip()
         before = view.pauses.get(name)
         if before and before.at and not why:
-            return f"{name or 'Everything'} is already {before.text}; `{ending}` ends that."
-        pause = Pause(timestamp(self._clock()), why, self._by)
+            paused = encode.line(before.text)
+            return f"{name or 'Everything'} is already {paused}; `{ending}` ends that."
+        pause = Pause(timestamp(self._clock()), _reason(shortened(why, MAX_REASON)), self._by)
         self._write({pause_label(name): pause.write()}, [resumed_label(name)])
-        return f"The rolls of {name or 'all secrets'} are held until `{ending}`."
+        cut = f" The reason was cut to {MAX_REASON:,} characters." if len(why) > MAX_REASON else ""
+        return f"The rolls of {name or 'all secrets'} are held until `{ending}`.{cut}"
 
     def resume(self, name: str, why: str) -> str:
         """End a pause, or where there is none a rollback; without a name, for all secrets."""
@@ -108,12 +121,12 @@ class Operator:
             names = sorted({m.secret for m in view.mirrors if m.instance == self._desired.instance})
         if name and name not in view.pauses and (pause := view.pauses.get("")):
             raise WishRefused(
-                f"{name} alone cannot be resumed, since all secrets are {pause.text}",
+                f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
                 hint="`vault-bridge resume` resumes all",
             )
         wish = self._wish(Do.RESUME, why)
         found = resumption(name, wish, {n: self._known(view, n) for n in names}, view)
-        ended = Pause(wish.at, why, self._by).write()
+        ended = Pause(wish.at, wish.why, self._by).write()
         put = {resumed_label(n): ended for n in found.pauses}
         put |= {f"{WISH}{n}": joined(wish, view.wishes.get(n)).write() for n in found.released}
         self._write(put, [*map(pause_label, found.pauses), *self._recorded(view)])
@@ -131,7 +144,7 @@ class Operator:
         """
         now = timestamp(self._clock())
         wishes = {
-            name: Wish(do=Do.ADOPT, at=now, why=why, by=self._by, adopts=tuple(adopts))
+            name: Wish(do=Do.ADOPT, at=now, why=_reason(why), by=self._by, adopts=tuple(adopts))
             for name, adopts in found.items()
         }
         self._write({f"{WISH}{name}": wish.write() for name, wish in wishes.items()})
@@ -210,7 +223,8 @@ class Operator:
             )
         pause = pause_of(view.pauses, name)
         if first and pause:
-            message = f"{name} is {pause.text}: nothing would replace the credential that is ended"
+            paused = encode.line(pause.text)
+            message = f"{name} is {paused}: nothing would replace the credential that is ended"
             raise WishRefused(message, hint=f"run `{way_to_resume(name, view.pauses)}` first")
         newest = own[0].identity.version if own else 0
         wish = self._wish(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
@@ -272,7 +286,7 @@ class Operator:
                 version=it.version,
                 created=it.created,
                 at=now,
-                why=why,
+                why=_reason(why),
                 by=self._by,
                 all_waves=all_waves,
             )
@@ -333,7 +347,7 @@ class Operator:
         return own
 
     def _wish(self, do: Do, why: str, **more: Any) -> Wish:
-        return Wish(do=do, at=timestamp(self._clock()), why=why, by=self._by, **more)
+        return Wish(do=do, at=timestamp(self._clock()), why=_reason(why), by=self._by, **more)
 
     def _give(
         self, name: str, wish: Wish, own: Sequence[Mirror], view: SwarmView, said: str
@@ -351,6 +365,16 @@ class Operator:
 
     def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
+
+
+def _reason(why: str) -> str:
+    """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
+    if len(why) > MAX_REASON:
+        raise ReasonTooLong(
+            f"--reason has {len(why):,} characters, and the limit is {MAX_REASON:,}",
+            hint="shorten it, or name a ticket. Nothing was requested",
+        )
+    return why.encode(errors="replace").decode()
 
 
 def _unapproved(own: Iterable[Mirror], pending: Wish | None, all_waves: bool) -> Mirror | None:

@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from bridge.operate import Operator
     from bridge.servers.swarm import Swarm
 
-_REASON = click.Option(["--reason"], default="", help="Why, in your words; it is stored and shown.")
+_REASON = click.Option(
+    ["--reason"], default="", help="Why, in up to 1,000 characters; it is stored and shown."
+)
 _WAIT = click.Option(["--wait"], is_flag=True, help="Wait until it is carried out.")
 _WAIT_UNTIL = OptionalValue(
     ["--wait"],

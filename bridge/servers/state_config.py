@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from bridge.errors import NameTaken, OutOfSequence
 from bridge.model.labels import PREFIX, TROUBLE
 from bridge.model.names import state_config_name
+from bridge.model.state_size import within_limits
 from bridge.model.verdicts import Refusal
 from bridge.servers.swarm import Swarm
 
@@ -41,6 +42,7 @@ def write_state(
             they still have it.
 
     Raises:
+        StateFull: The labels would exceed their limit, see ``within_limits``.
         OutOfSequence: Others wrote it during each attempt.
         SwarmError: As every write to the swarm.
     """
@@ -48,6 +50,7 @@ def write_state(
         config = swarm.config(state_config_name(instance))
         labels = dict(((config or {}).get("Spec") or {}).get("Labels") or {})
         wanted = {**_changed(labels, put, drop), f"{PREFIX}instance": instance}
+        wanted = within_limits(labels, wanted)
         if config is not None and wanted == labels:
             return False
         try:
