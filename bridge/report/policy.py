@@ -24,6 +24,7 @@ _TOKEN_ROLE = {
 }
 
 LOOKUP_SELF = Rule("auth/token/lookup-self", ("read",), "tell a dead token from a missing policy")
+REVOKE_SELF = Rule("auth/token/revoke-self", ("update",), "revoke a command's token when it exits")
 RENEW_SELF = Rule("auth/token/renew-self", ("update",), "keep the bridge's token alive")
 
 
@@ -46,7 +47,9 @@ def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     Args:
         role: Name of the AppRole that the bridge has logged in as, if it is known.
     """
-    rules = (LOOKUP_SELF, RENEW_SELF, CAPABILITIES)
+    rules: tuple[Rule, ...] = (LOOKUP_SELF, RENEW_SELF, CAPABILITIES)
+    if not isinstance(vault.auth, TokenFile):
+        rules += (REVOKE_SELF,)
     if not isinstance(vault.auth, AppRole):
         return rules
     place = f"auth/{vault.auth.mount}/role/{role or vault.policy}/secret-id/lookup"
