@@ -9,14 +9,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING, cast
 
 import click
 
+from bridge import encode
 from bridge.cli.complete import configured
 from bridge.cli.option_values import moment
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, console, print_json
 from bridge.errors import BridgeError, ConfigError, Exit, VaultUnreachable
+from bridge.runtime.text_files import read_lines, read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -83,7 +86,7 @@ def evidence(
     a name it reads `audit.file` of the configuration, and the rotated files beside it. It takes the
     records of the configuration's instance, and always verifies their whole chain: its end against
     the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
-    and prints the first wrong line first.
+    if input was not understood, or if it has no record.
     """
     from bridge.evidence.chain import verify
     from bridge.evidence.reading import Wanted
@@ -105,7 +108,8 @@ def evidence(
     _must_be_known(wanted, verdict.records, found)
     words = [*asked.words, *_signed(verdict, asked.verifier)]
     if not verdict.records:
-        words.append("there is no record: the bridge writes one for each act, with `audit` set")
+        whose = f" of the instance {found.desired.instance}" if found else ""
+        words.append(f"there is no record{whose}: with `audit` set, each act gets one")
     shown = _Shown(verdict, wanted, words, _limits(found, wanted, verdict.records))
     _show(shown, options=options, as_csv=as_csv, as_page=as_page)
     sys.exit(Exit.HELD if verdict.faults else Exit.DONE)
@@ -158,7 +162,10 @@ def _show(
         print_json(found | {"records": [dict(record) for record in shown.records]})
         return
     if as_csv:
-        click.echo(csv_of(shown.records), nl=False)
+        text = csv_of(shown.records)
+        text = encode.terminal(text) if sys.stdout.isatty() else text
+        # As bytes: from text in a pipe, click would remove what looks like a colour.
+        click.echo(text.encode(errors="backslashreplace"), nl=False)
     else:
         from rich.table import Table
 
@@ -166,14 +173,14 @@ def _show(
 
         table = Table(*SHORT, box=None, pad_edge=False)
         for record in shown.records:
-            table.add_row(*row_of(record, SHORT))
+            table.add_row(*map(encode.line, row_of(record, SHORT)))
         print_table(table, console())
     for words in (*shown.words, *verdict.notes):
-        click.echo(f"Note: {words}", err=True)
+        say(f"Note: {encode.line(words)}", err=True)
     for fault in verdict.faults:
-        click.echo(f"Not whole: {fault}", err=True)
+        say(f"Not whole: {encode.line(str(fault))}", err=True)
     if not verdict.faults:
-        click.echo(f"Whole: {len(verdict.records)} records.", err=True)
+        say(f"Whole: {len(verdict.records)} records.", err=True)
 
 
 # --- what is read ---------------------------------------------------------------------------------
@@ -206,13 +213,12 @@ def _lines(files: tuple[str, ...]) -> Iterator[Line]:
     from bridge.evidence.reading import lines_of
 
     for name in files:
-        if name == "-":
-            yield from lines_of("stdin", sys.stdin)
-            continue
         try:
-            opened = gzip.open if name.endswith(".gz") else open
-            with opened(name, "rt", encoding="utf-8", errors="replace") as stream:
-                yield from lines_of(name, stream)
+            if name == "-":
+                yield from lines_of("stdin", read_lines(sys.stdin.buffer, errors="replace"))
+                continue
+            with (gzip.open if name.endswith(".gz") else open)(name, "rb") as stream:
+                yield from lines_of(name, read_lines(cast("IO[bytes]", stream), errors="replace"))
         except (OSError, EOFError, zlib.error) as error:
             why = getattr(error, "strerror", None) or "its compressed data is damaged or cut off"
             raise NoEvidence(f"{name} cannot be read ({why})") from None
@@ -368,7 +374,7 @@ def _by_key(name: str) -> Check:
     from bridge.evidence.public_key import checks_with
 
     try:
-        content = Path(name).read_bytes()
+        content = read_text(name).encode()
     except OSError as error:
         raise NoEvidence(f"{name} cannot be read ({error.strerror})") from None
     return checks_with(content, name)

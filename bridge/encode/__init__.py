@@ -38,7 +38,7 @@ _MARKUP = re.compile(
     | (?<![^\W_])_ | _(?![^\W_])          # within a word, `_` is no emphasis
     | ^[-+=:>] | !\Z                      # lists, rules, quotes; `!` before a link of the caller's
     | (?<!\w)@ | (?<=www)\. | :(?=//)     # mentions and automatic links
-    | (?<!\d):(?=[\w+-]+:)                # emoji, but not a time of day
+    | (?<!\w):(?=[\w+-]+:) | :(?=[a-z][\w+-]*:)   # emoji, but not `file:3:` or a time of day
     """,
     re.VERBOSE | re.IGNORECASE,
 )

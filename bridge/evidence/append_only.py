@@ -32,8 +32,7 @@ class AppendOnly:
         Raises:
             OSError: It could not be written.
         """
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
-        file = os.open(self.path, flags, _MODE)
+        file = self._open()
         try:
             left = (b"\n" if self._torn else b"") + line + b"\n"
             while left:
@@ -47,6 +46,18 @@ class AppendOnly:
             raise
         finally:
             os.close(file)
+
+    def _open(self) -> int:
+        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
+        try:
+            file = os.open(self.path, flags | os.O_EXCL, _MODE)
+        except FileExistsError:
+            return os.open(self.path, flags, _MODE)
+        # After `sudo vault-bridge sync` the bridge's own user must still be able to append.
+        with suppress(OSError):  # only root may give a file away
+            folder = Path(self.path).parent.stat()
+            os.fchown(file, folder.st_uid, folder.st_gid)
+        return file
 
     def tail(self) -> list[dict[str, Any]]:
         """Return the records in the last MiB or so of the file, the last one first.

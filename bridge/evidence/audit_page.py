@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import csv
 import io
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from bridge.encode import markdown, markdown_code
 from bridge.evidence.both_valid import Window
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
@@ -14,6 +16,7 @@ from bridge.evidence.reading import Wanted
 from bridge.model.spans import duration_text
 from bridge.model.timestamps import known_moment, timestamp
 from bridge.model.vault_view import writer_of
+from bridge.report.rows import few
 
 COLUMNS = (
     "seq",
@@ -47,33 +50,38 @@ def csv_of(records: Iterable[Record]) -> str:
 
     A text that a spreadsheet would interpret as a formula gets an apostrophe in front.
     """
+    rows = (map(_plain, row_of(record)) for record in records)
+    return _csv_line(COLUMNS) + "".join(map(_csv_line, rows))
+
+
+def _csv_line(cells: Iterable[str]) -> str:
     out = io.StringIO()
-    writer = csv.writer(out, lineterminator="\n")
-    writer.writerow(COLUMNS)
-    writer.writerows([_plain(cell) for cell in row_of(record)] for record in records)
-    return out.getvalue()
+    csv.writer(out).writerow(cells)  # with LF as its terminator, it may leave a CR unquoted
+    return out.getvalue().removesuffix("\r\n") + "\n"
 
 
 def _plain(cell: str) -> str:
     return f"'{cell}" if cell.startswith(("=", "+", "-", "@", "\t", "\r")) else cell
 
 
-def who(asked_by: object) -> str:
-    """Return who asked for an act, in words."""
+def who(
+    asked_by: object, text: Callable[[str], str] = str, code: Callable[[str], str] = "`{}`".format
+) -> str:
+    """Return who asked for an act, in words. ``text`` and ``code`` encode what a record holds."""
     if not isinstance(asked_by, Mapping):
         return ""
     match asked_by.get("kind"):
         case "operator":
             name = asked_by.get("name") or "an operator"
-            words = f"{name} by `{asked_by.get('command', '')}`"
-            return f"{words}: {asked_by['reason']}" if asked_by.get("reason") else words
+            words = f"{text(str(name))} by {code(str(asked_by.get('command', '')))}"
+            return f"{words}: {text(str(asked_by['reason']))}" if asked_by.get("reason") else words
         case "vault":
             by = asked_by.get("created_by")
-            version = f"version {asked_by.get('version')} in Vault"
+            version = text(f"version {asked_by.get('version')} in Vault")
             if asked_by.get("through"):
-                version = _request(asked_by)
+                version = _request(asked_by, text, code)
             writer = writer_of(by) if isinstance(by, Mapping) else ""
-            return f"{version}, written by {writer}" if writer else version
+            return f"{version}, written by {text(writer)}" if writer else version
         case "schedule":
             return "the schedule"
         case "bridge":
@@ -84,11 +92,13 @@ def who(asked_by: object) -> str:
             return ""
 
 
-def _request(asked_by: Mapping[str, object]) -> str:
+def _request(
+    asked_by: Mapping[str, object], text: Callable[[str], str], code: Callable[[str], str]
+) -> str:
     """Return the version of another path that asked for a credential, and when it was written."""
     created = known_moment(str(asked_by.get("created", "")))
-    version, path = asked_by.get("version"), asked_by.get("source")
-    return f"version {version} of {path} (`{asked_by['through']}`) of {_time(created)}"
+    version = text(f"version {asked_by.get('version')} of {asked_by.get('source')}")
+    return f"{version} ({code(str(asked_by['through']))}) of {_time(created)}"
 
 
 # --- the page -------------------------------------------------------------------------------------
@@ -134,43 +144,104 @@ def _page(report: Report) -> Iterator[str]:
     yield "# Rotations of secrets: evidence"
     yield ""
     first, last = (shown[0].get("at"), shown[-1].get("at")) if shown else ("-", "-")
-    yield (
-        f"Made {timestamp(report.made)} from {len(shown)} records, {first} to {last}. All times are"
-        " UTC."
-    )
+    span = markdown(f"{len(shown)} records, {first} to {last}")
+    yield f"Made {timestamp(report.made)} from {span}. All times are UTC."
     if wanted.since is not None or wanted.until is not None:
         since = "the first record" if wanted.since is None else timestamp(wanted.since)
         yield f"The period is from {since} to {timestamp(report.end)}."
+    histories = histories_of(wanted.past_of(verdict.records))
+    inside = {str(record.get("rotation")) for record in shown}
+    yield from _summary(report, histories, inside)
     yield ""
     yield "## Is the evidence whole?"
     yield ""
     if verdict.faults:
-        yield f"**No.** {len(verdict.faults)} faults; the first line that is wrong comes first:"
+        yield f"**No.** {len(verdict.faults)} faults:"
         yield ""
-        yield from (f"- {_cell(str(fault))}" for fault in verdict.faults)
+        yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     else:
         yield f"Yes: {len(verdict.records)} records follow one another without a gap."
     yield ""
-    yield from (f"- {_cell(words)}" for words in (*report.checked, *verdict.notes))
-    yield from _secrets(report, {record.get("rotation") for record in shown})
+    yield from (f"- {markdown(words)}" for words in (*report.checked, *verdict.notes))
+    yield from _secrets(report, histories, inside)
     yield ""
     yield "## What this does not show"
     yield ""
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
         " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
-        " of their accounts on the machine where they ran the command, as that machine told them."
+        " of their accounts on the machine where they ran the command, or names they declared."
         " Renewals of leases are in the log, and not here."
     )
 
 
-def _secrets(report: Report, inside: set[object]) -> Iterator[str]:
+def _summary(report: Report, histories: Sequence[History], inside: set[str]) -> Iterator[str]:
+    """Yield the totals, and the secrets that an auditor has to look at."""
+    found = [history for history in histories if history.rotations]
+    counted = {h.secret: _counted(h, inside, report) for h in found}
+    rotations = [rotation for own in counted.values() for rotation in own]
+    outcomes = Counter(map(_result, rotations))
+    detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
+    secrets = counted.keys() | report.limits.keys()
+    whole = "**not whole**, so the figures below are not reliable"
+    yield from ("", "## Summary", "")
+    yield f"- Evidence: {whole if report.verdict.faults else 'whole'}."
+    signed = report.verdict.signed
+    yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
+    yield f"- Secrets: {len(secrets)}."
+    yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
+    rotated = {rotation.secret for rotation in rotations if rotation.good is not None}
+    yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
+    yield from _against_policy(report, found, secrets)
+
+
+def _against_policy(
+    report: Report, histories: Sequence[History], secrets: set[str]
+) -> Iterator[str]:
+    """Yield which secrets exceeded ``max_age`` in the period, and of which that is not known."""
+    late, judged = set[str](), set[str]()
+    for history in histories:
+        limit, ages = report.limits.get(history.secret), list(_ages(history, report))
+        if limit and any(age is not None and age > limit for age in ages):
+            late.add(history.secret)
+        elif limit and None not in ages:
+            judged.add(history.secret)
+    yield f"- Older than `max_age` in the period: {_names(late)}."
+    yield f"- Without a `max_age`, or with an unknown age: {_names(secrets - late - judged)}."
+
+
+def _ages(history: History, report: Report) -> Iterator[float | None]:
+    """Yield the age of each version when it was replaced in the period, or at the period's end."""
+    for number, rotation in enumerate(history.rotations):
+        if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
+            yield history.age_before(number)
+    if history.unused is None and history.forgotten is None:
+        created = history.oldest.created
+        yield None if created is None else report.end - created
+        if not history.in_use and not history.oldest.adopted:
+            yield None  # services may have a version from before the records
+
+
+def _names(names: set[str]) -> str:
+    return markdown(few(sorted(names))) or "none"
+
+
+def _counted(history: History, inside: set[str], report: Report) -> list[Rotation]:
+    """Return the rotations that began in the period, so that no two periods count the same one."""
+    since = report.wanted.since or 0
+    return [
+        rotation
+        for rotation in history.rotations
+        if rotation.name in inside and rotation.start is not None and rotation.start >= since
+    ]
+
+
+def _secrets(report: Report, found: Sequence[History], inside: set[str]) -> Iterator[str]:
     """Yield a part for each secret, and for what operators asked for all of them.
 
     Args:
         inside: Names of the rotations that have records in the period.
     """
-    found = histories_of(report.wanted.past_of(report.verdict.records))
     histories = [history for history in found if history.rotations]
     for history in histories:
         yield from _secret(history, inside, report)
@@ -188,7 +259,7 @@ def _without_rotation(limits: Mapping[str, float | None], rotated: set[str]) -> 
     yield ""
     yield "## Secrets without a rotation in these records"
     yield ""
-    yield from (f"- {_cell(name)}. {_policy(limits[name])}" for name in silent)
+    yield from (f"- {markdown(name)}. {_policy(limits[name])}" for name in silent)
 
 
 def _policy(limit: float | None) -> str:
@@ -201,7 +272,7 @@ def _policy_of(secret: str, limits: Mapping[str, float | None]) -> str:
     return "Policy: not known, since no configuration with this secret was read."
 
 
-def _secret(history: History, inside: set[object], report: Report) -> Iterator[str]:
+def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]:
     """Yield the part about one secret.
 
     Args:
@@ -210,28 +281,36 @@ def _secret(history: History, inside: set[object], report: Report) -> Iterator[s
     limit = report.limits.get(history.secret)
     shown = [(n, r) for n, r in enumerate(history.rotations) if r.name in inside]
     yield ""
-    yield f"## {_cell(history.secret)}"
+    yield f"## {markdown(history.secret)}"
     yield ""
     policy = _policy_of(history.secret, report.limits)
-    yield f"{policy} {len(shown)} rotations.{_at_the_end(history, limit, report.end)}"
-    if shown:
+    count = len(_counted(history, inside, report))
+    yield f"{policy} {count} rotations.{_at_the_end(history, limit, report.end)}"
+    rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
+    for _, rotation in shown:
+        if rotation.start is None:
+            origin = "was adopted" if rotation.adopted else "is older than these records"
+            yield from ("", f"Version {rotation.version} {origin}, and is not counted.")
+    if len(rows) > count:
+        yield from ("", f"The table also has {len(rows) - count} that began before the period.")
+    if rows:
         yield ""
         yield (
             "| rotation | asked by | created in Vault | good everywhere | age of the one before"
             " | both valid | outcome |"
         )
         yield "| --- | --- | --- | --- | --- | --- | --- |"
-    for number, rotation in shown:
+    for number, rotation in rows:
         cells = (
-            f"`{rotation.name}`",
-            who(rotation.asked_by) or "-",
+            markdown_code(rotation.name),
+            who(rotation.asked_by, markdown, markdown_code) or "-",
             _time(rotation.created),
             _time(rotation.good),
             _age(history.age_before(number), limit),
-            "; ".join(map(_window, history.both_valid(number))) or "-",
+            _both_valid(rotation, history.both_valid(number)),
             _outcome(rotation),
         )
-        yield f"| {' | '.join(map(_cell, cells))} |"
+        yield f"| {' | '.join(cells)} |"
     yield from _commands(history, report.wanted.since)
     yield from _moves(history, report.wanted.since)
     yield from _failures(history, shown)
@@ -259,14 +338,14 @@ def _commands(history: History, since: float | None) -> Iterator[str]:
     found = [(at, by) for at, by in history.commands if since is None or at >= since]
     if found:
         yield from ("", "Commands of operators:", "")
-    yield from (f"- {timestamp(at)} {_cell(who(by))}" for at, by in found)
+    yield from (f"- {timestamp(at)} {who(by, markdown, markdown_code)}" for at, by in found)
 
 
 def _moves(history: History, since: float | None) -> Iterator[str]:
     found = [(at, words) for at, words in history.moves if since is None or at >= since]
     if found:
         yield from ("", "Changes without the bridge:", "")
-    yield from (f"- {timestamp(at)} {_cell(words)}" for at, words in found)
+    yield from (f"- {timestamp(at)} {markdown(words)}" for at, words in found)
 
 
 def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterator[str]:
@@ -275,9 +354,10 @@ def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterat
         yield from ("", "Failures, and how they ended:", "")
     for number, rotation in failed:
         for at, service, words in rotation.failures:
-            place = f" on {_cell(service)}" if service else ""
+            place = f" on {markdown(service)}" if service else ""
             end = _end(history, number, service, at)
-            yield f"- {timestamp(at)} `{rotation.name}`{place}: {_cell(words)} ({end})"
+            name = markdown_code(rotation.name)
+            yield f"- {timestamp(at)} {name}{place}: {markdown(words)} ({end})"
 
 
 def _end(history: History, number: int, service: str, at: float) -> str:
@@ -291,7 +371,7 @@ def _end(history: History, number: int, service: str, at: float) -> str:
         return f"well {on}"
     ended = history.ended_by(number, at)
     if ended:
-        return f"ended with `{ended.name}`, good {_time(ended.good)}"
+        return f"ended with {markdown_code(ended.name)}, good {_time(ended.good)}"
     return f"back {on}; none after it is good yet" if on else "not ended yet"
 
 
@@ -300,6 +380,13 @@ def _age(seconds: float | None, limit: float | None) -> str:
         return "-"
     words = _span(seconds)
     return f"{words}, **longer than the policy**" if limit and seconds > limit else words
+
+
+def _both_valid(rotation: Rotation, windows: Sequence[Window]) -> str:
+    """Return the periods of a rotation. A failed version has one only if a service worked on it."""
+    if not windows or (rotation.failed and not rotation.converged):
+        return "-"
+    return ("on some services: " if rotation.failed else "") + "; ".join(map(_window, windows))
 
 
 def _window(window: Window) -> str:
@@ -318,10 +405,16 @@ def _span(seconds: float) -> str:
 
 def _outcome(rotation: Rotation) -> str:
     """Return how a rotation ended: whether it was good or failed, then what an operator did."""
-    words = "failed" if rotation.failures else "not good on every service"
+    after = ", after failures" if rotation.good is not None and rotation.failed_first else ""
+    return f"{_result(rotation)}{after}{_by_operator(rotation)}"
+
+
+def _result(rotation: Rotation) -> str:
     if rotation.good is not None:
-        words = "good" + (", after failures" if rotation.failed_first else "")
-    return f"{words}{_by_operator(rotation)}"
+        return "good"
+    if rotation.failed:
+        return "failed"
+    return "not good on every service" if rotation.rolled else "not rolled out"
 
 
 def _by_operator(rotation: Rotation) -> str:
@@ -332,13 +425,9 @@ def _by_operator(rotation: Rotation) -> str:
     if not rotation.left:
         return ""
     at, command = min(rotation.left.values())
-    return f", then rolled back on {', '.join(sorted(rotation.left))} by `{command}` {_time(at)}"
+    services = markdown(", ".join(sorted(rotation.left)))
+    return f", then rolled back on {services} by {markdown_code(command)} {_time(at)}"
 
 
 def _time(at: float | None) -> str:
     return "-" if at is None else timestamp(at)
-
-
-def _cell(text: str) -> str:
-    """Return a text that stays in its table cell and is not interpreted as Markdown."""
-    return " ".join(text.split()).replace("|", "\\|").replace("<", "&lt;")

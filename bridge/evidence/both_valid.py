@@ -6,7 +6,9 @@ the version that this roll replaces. Versions count that services have, whoever 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from bisect import bisect_right
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
@@ -43,7 +45,10 @@ def windows_of(records: Sequence[Record]) -> tuple[Window, ...]:
     until services have it again.
     """
     done = [(at, r) for r in records if r.get("outcome") == "done" and (at := moment_of(r))]
-    ends = [(at, record.get("version")) for at, record in done if record.get("act") in _ENDS]
+    ends: dict[object, list[float]] = {}
+    for at, record in sorted(done, key=lambda each: each[0]):
+        if record.get("act") in _ENDS:
+            ends.setdefault(record.get("version"), []).append(at)
     found = [*_windows(done)]
     later = [*(window.begin for window in found[1:]), inf]
     return tuple(_until_ended(w, ends, most) for w, most in zip(found, later, strict=False))
@@ -52,7 +57,8 @@ def windows_of(records: Sequence[Record]) -> tuple[Window, ...]:
 def in_use_after(records: Iterable[Record]) -> frozenset[int]:
     """Return the versions that services have after the last record of one secret."""
     done = [(0.0, record) for record in records if record.get("outcome") == "done"]
-    return next((versions for _, _, versions in reversed([*_in_use(done)])), frozenset())
+    last = deque(_in_use(done), maxlen=1)
+    return last[0][2] if last else frozenset()
 
 
 def _in_use(
@@ -78,14 +84,22 @@ def _windows(done: Sequence[tuple[float, Record]]) -> Iterator[Window]:
             over |= used  # somebody had ended it in Vault
         versions = used - over
         if len(versions) > 1:
-            seen |= versions
             rotation = str(record.get("rotation", ""))
+            if window and record.get("act") == Event.ROLLING and _is_newer(record, seen):
+                yield replace(window, end=at)  # from here on, it is the newer rotation's period
+                window, seen = None, set()
+            seen |= versions
             window = window or Window(rotation=rotation, begin=at)
         elif window:
             yield replace(window, end=at, left=frozenset(seen - versions))
             window, seen = None, set()
     if window:
         yield window
+
+
+def _is_newer(record: Record, versions: set[int]) -> bool:
+    version = record.get("version")
+    return isinstance(version, int) and version > max(versions)
 
 
 def _at_first(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:
@@ -115,6 +129,8 @@ def _follow(held: dict[str, set[int]], record: Record) -> None:
     act, service, version = record.get("act"), str(record.get("service")), record.get("version")
     if act == Event.MOVED_BY_OTHERS:  # 4
         held[service] = _running(record) | ({version} if isinstance(version, int) else set())
+        if not held[service]:
+            del held[service]
     if not isinstance(version, int):
         return
     if act in _MOVES:  # 1
@@ -130,12 +146,20 @@ def _follow(held: dict[str, set[int]], record: Record) -> None:
 def _running(record: Record) -> set[int]:
     """Return the versions that tasks had."""
     rows = record.get("tasks")
-    found = (row.get("version") for row in rows if isinstance(row, dict)) if rows else ()
+    found = (
+        (row.get("version") for row in rows if isinstance(row, dict))
+        if isinstance(rows, list)
+        else ()
+    )
     return {version for version in found if isinstance(version, int)}
 
 
-def _until_ended(window: Window, ends: Sequence[tuple[float, object]], most: float) -> Window:
+def _until_ended(window: Window, ends: Mapping[object, list[float]], most: float) -> Window:
     if window.end is None:
         return window
-    after = [at for at, version in ends if version in window.left and at > window.end]
+    after: list[float] = []
+    for version in window.left:
+        times = ends.get(version, [])
+        first = bisect_right(times, window.end)
+        after += times[first : first + 1]
     return replace(window, end=min(*after, most) if after else window.end)

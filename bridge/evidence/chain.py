@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from typing import Any
 
 import rfc8785
@@ -74,6 +75,17 @@ def head_after(record: Record, head: AuditHead) -> AuditHead:
     )
 
 
+class Unread(Enum):
+    """What a line is that could not be read as a record."""
+
+    TEXT = auto()
+    """Plain text between the lines of a log, such as a traceback."""
+    DAMAGED = auto()
+    """Perhaps the rest of an interrupted write. Harmless only if no record can be missing there."""
+    UNKNOWN = auto()
+    """A record, or a whole file, in a form that is not understood."""
+
+
 @dataclass(frozen=True, slots=True)
 class Line:
     """A line that should be a record.
@@ -81,10 +93,14 @@ class Line:
     Attributes:
         place: File and line, for people.
         record: None if the line is not a record.
+        unread: What it is then.
+        after: Number of the record before it in its file; 0 if there is none.
     """
 
     place: str
     record: Record | None
+    unread: Unread = Unread.DAMAGED
+    after: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +139,11 @@ class Verdict:
 class _Found:
     faults: list[Fault] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    changed: set[int] = field(default_factory=set)
+    """The ``id`` of each record with a wrong hash. Hashing is slow, so it is done once."""
+
+    def is_intact(self, record: Record) -> bool:
+        return id(record) not in self.changed
 
     def fault(self, place: str, message: str) -> None:
         self.faults.append(Fault(place, message))
@@ -147,6 +168,7 @@ def verify(
     3. Each contains the hash of the record before it. Otherwise one of the two was replaced.
     4. The last one is the head in the swarm. Otherwise the end was cut off, or the file is old.
     5. Vault made the signatures. Otherwise somebody rewrote the chain.
+    6. There is a record, and no line that was not understood can hide one.
 
     Args:
         lines: The lines of all files; a record that appears several times counts once.
@@ -155,8 +177,10 @@ def verify(
         check: Verifies a signature; None to verify none.
     """
     found = _Found()
+    lines = list(lines)
     placed = _sorted(lines, found)
-    chain, beside = parted(placed, head, _is_intact)
+    _judge_unread(lines, placed[-1][1]["seq"] if placed else 0, head, found)
+    chain, beside = parted(placed, head, found.is_intact)
     before: Record | None = None
     for place, record in chain:
         _follow(place, record, before, found, partial=partial)
@@ -168,6 +192,8 @@ def verify(
             " went on; nothing vouches for it"
         )
     _compare(chain, head, found)
+    if not placed and not found.faults:
+        found.fault("the input", "it has no record, so nothing was verified")
     signed = _signatures(chain, check, found)
     records = tuple(record for _, record in placed)
     return Verdict(
@@ -176,30 +202,51 @@ def verify(
 
 
 def _sorted(lines: Iterable[Line], found: _Found) -> list[tuple[str, Record]]:
-    """Return the records by number, each once; note the lines that are not records."""
+    """Return the records by number, each once."""
     placed: list[tuple[str, Record]] = []
     seen = set[str]()
     for line in lines:
         record = line.record
-        if record is None or not _is_number(record.get("seq")):
-            found.notes.append(f"{line.place}: no record, and left out")
+        if record is None:
+            continue
+        if not _is_number(record.get("seq")):
+            found.fault(line.place, "a record was changed: it has no number")
             continue
         own = str(record.get("hash"))
-        if _is_intact(record) and own in seen:
+        if not is_intact(record):
+            found.changed.add(id(record))
+        elif own in seen:
             continue  # the same record from a file and from the log
         seen.add(own)
         placed.append((line.place, record))
     return sorted(placed, key=lambda each: each[1]["seq"])
 
 
+def _judge_unread(lines: Iterable[Line], last: int, head: AuditHead | None, found: _Found) -> None:
+    """Report the lines that are no records, given the number of the last one that is."""
+    end_is_known = head is not None and head.seq > 0
+    for line in (line for line in lines if line.record is None):
+        if line.unread == Unread.UNKNOWN:
+            found.fault(
+                line.place,
+                "not understood, so not verified: give the audit file or the JSON log as the bridge"
+                " wrote it, or extract one record per line with `jq -c`",
+            )
+        elif line.unread == Unread.DAMAGED and line.after >= last and not end_is_known:
+            found.fault(line.place, "not understood, and no record follows: the end may be damaged")
+        else:
+            found.notes.append(f"{line.place}: no record, and left out")
+
+
 def _is_number(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
-def _is_intact(record: Record) -> bool:
+def is_intact(record: Record) -> bool:
+    """Return whether a record's hash is that of its content."""
     try:
         return hash_of(record) == record.get("hash")
-    except ValueError:
+    except (ValueError, RecursionError):
         return False
 
 
@@ -208,7 +255,7 @@ def _follow(
 ) -> None:
     """Find what is wrong with a record that follows another one."""
     seq = record["seq"]
-    if not _is_intact(record):
+    if not found.is_intact(record):
         found.fault(place, f"record {seq} was changed: its hash is not that of its content")
         return
     last = before["seq"] if before else 0

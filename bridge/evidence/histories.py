@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import json
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TypeVar
 
 from bridge.evidence.both_valid import Window, in_use_after, windows_of
 from bridge.evidence.chain import Record
@@ -12,8 +16,11 @@ from bridge.model.events import Event
 from bridge.model.timestamps import known_moment
 from bridge.model.wishes import Do
 
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
 _TROUBLE = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
-_MADE = {Event.MIRRORED, Event.MINTED, Event.ADOPTED}
+_MADE = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}
 
 
 @dataclass(kw_only=True, slots=True)
@@ -30,6 +37,10 @@ class Rotation:
         left: The services that an operator rolled back from it: when, and by which command.
         formers: The versions that services had before it was good.
         failing: The services that failed on it and were not rolled back yet.
+        began: When the bridge first tried to mirror or issue it; None if no record shows that.
+        adopted: Whether it is a hand-made secret that was adopted, which rolls no service.
+        rolled: When the first service was rolled to it; None if the records show none.
+        converged: Whether any service has converged on it.
     """
 
     name: str
@@ -43,15 +54,16 @@ class Rotation:
     left: dict[str, tuple[float, str]] = field(default_factory=dict)
     formers: set[int] = field(default_factory=set)
     failing: set[str] = field(default_factory=set)
+    began: float | None = None
+    adopted: bool = False
+    rolled: float | None = None
+    converged: bool = False
 
     def take(self, record: Record, at: float) -> None:
         """Add a record that belongs to it."""
         act, service, asked = record.get("act"), str(record.get("service", "")), _asked_by(record)
         self.asked_by = self.asked_by or asked
-        if self.created is None:
-            self.created = known_moment(str(record.get("created", "")))
-        if act == Event.MINTED:
-            self.created = at
+        self._take_origin(record, at)
         if record.get("outcome") in {"failed", "refused", "unknown"}:
             self.failures.append((at, service, str(record.get("message", ""))))
         elif act in _TROUBLE and asked.get("kind") == "operator":
@@ -60,6 +72,32 @@ class Rotation:
             self._fail(record, service, at)
         else:
             self._go_on(record, service, at)
+
+    def _take_origin(self, record: Record, at: float) -> None:
+        act, done = record.get("act"), record.get("outcome") == "done"
+        if self.created is None:
+            self.created = known_moment(str(record.get("created", "")))
+        if act == Event.MINTED and done:
+            self.created = at
+        if act == Event.ADOPTED:
+            self.adopted = self.adopted or done
+        elif act in _MADE and self.began is None:
+            self.began = at
+
+    @property
+    def start(self) -> float | None:
+        """When it began; None if the records only mention the version, as when it is pruned.
+
+        If they begin in the middle of its rollout, it counts from the first service they show.
+        """
+        if self.began is None and self.good is not None and self.formers:
+            return self.rolled
+        return self.began
+
+    @property
+    def failed(self) -> bool:
+        """Whether it failed, and never became good."""
+        return self.good is None and bool(self.failures)
 
     @property
     def failed_first(self) -> bool:
@@ -89,8 +127,10 @@ class Rotation:
         act, former = record.get("act"), record.get("former")
         if act == Event.WISH_DONE:  # an operator lets services have it again
             self.aside = None
+        elif act == Event.CONVERGED:
+            self.converged = True
         elif act == Event.ROLLING:
-            self.aside = None
+            self.aside, self.rolled = None, self.rolled or at
             self.left.pop(service, None)
             if self.good is None and isinstance(former, int):
                 self.formers.add(former)
@@ -98,7 +138,7 @@ class Rotation:
             self.good = at
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(frozen=True, kw_only=True)
 class History:
     """The rotations of one secret, the oldest first.
 
@@ -129,7 +169,7 @@ class History:
             number: Place of the next one. None is returned where the records do not show both.
         """
         rotation = self.rotations[number]
-        former = self._of(min(rotation.formers, default=0), self.rotations[:number])
+        former = self._of(min(rotation.formers, default=0), number)
         if former is None or former.created is None or rotation.good is None:
             return None
         return rotation.good - former.created
@@ -137,47 +177,85 @@ class History:
     @property
     def oldest(self) -> Rotation:
         """The oldest version in use at the end; where none is known, the newest one."""
-        return self._of(min(self.in_use, default=0), self.rotations) or self.rotations[-1]
+        if not self.in_use:
+            made = (r for r in reversed(self.rotations) if r.start is not None and not r.failed)
+            return next(made, self.rotations[-1])
+        version = min(self.in_use)
+        unrecorded = Rotation(name="", secret=self.secret, version=version)
+        return self._of(version, len(self.rotations)) or unrecorded
 
-    @staticmethod
-    def _of(version: int, rotations: Sequence[Rotation]) -> Rotation | None:
-        return next((each for each in reversed(rotations) if each.version == version), None)
+    def _of(self, version: int, before: int) -> Rotation | None:
+        """Return the last rotation of a version before a place; a new path repeats numbers."""
+        places = self._places.get(version, [])
+        count = bisect_left(places, before)
+        return self.rotations[places[count - 1]] if count else None
 
     def both_valid(self, number: int) -> tuple[Window, ...]:
         """Return when two versions were in use for a rotation, its rollback, and a retry."""
-        name = self.rotations[number].name
-        return tuple(window for window in self.windows if window.rotation == name)
+        return tuple(self._windows.get(self.rotations[number].name, ()))
 
     def ended_by(self, number: int, since: float) -> Rotation | None:
         """Return the first rotation that was good after a failure: that one, or a later one."""
-        later = (r for r in self.rotations[number:] if r.good is not None and r.good >= since)
-        return next(later, None)
+        good = self._good
+        later = (good[n] for n in range(bisect_left(good, (since,)), len(good)))
+        return next((self.rotations[place] for _, place in later if place >= number), None)
 
     def back_on(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service was well again after a failure, and on which version."""
-        found = ((at, v) for at, name, v in self.arrivals if name == service and at >= since)
-        return next(found, None)
+        own = self._arrivals.get(service, [])
+        first = bisect_left(own, since, key=lambda arrival: arrival[0])
+        return own[first] if first < len(own) else None
+
+    # Indexes: a report asks each of the questions above once for each rotation.
+
+    @cached_property
+    def _places(self) -> dict[int, list[int]]:
+        return _grouped((r.version, place) for place, r in enumerate(self.rotations))
+
+    @cached_property
+    def _windows(self) -> dict[str, list[Window]]:
+        return _grouped((window.rotation, window) for window in self.windows)
+
+    @cached_property
+    def _good(self) -> list[tuple[float, int]]:
+        return sorted((r.good, n) for n, r in enumerate(self.rotations) if r.good and r.start)
+
+    @cached_property
+    def _arrivals(self) -> dict[str, list[tuple[float, int]]]:
+        by_time = sorted(self.arrivals, key=lambda arrival: arrival[0])
+        return _grouped((service, (at, version)) for at, service, version in by_time)
+
+
+def _grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, list[_V]]:
+    groups: dict[_K, list[_V]] = {}
+    for key, value in pairs:
+        groups.setdefault(key, []).append(value)
+    return groups
 
 
 def histories_of(records: Iterable[Record]) -> tuple[History, ...]:
     """Return the rotations in these records, by secret; an empty name is for all secrets."""
-    by_secret: dict[str, list[Record]] = {}
-    for record in records:
-        if isinstance(record.get("secret"), str) and moment_of(record) is not None:
-            by_secret.setdefault(record["secret"], []).append(record)
+    by_secret = _grouped((record["secret"], record) for record in records if _is_usable(record))
     return tuple(_history(secret, own) for secret, own in sorted(by_secret.items()))
+
+
+def _is_usable(record: Record) -> bool:
+    """Return whether a record is about a secret. A changed one may have fields of any type."""
+    keys = ("act", "outcome", "service", "version")
+    plain = not any(isinstance(record.get(key), list | dict) for key in keys)
+    return plain and isinstance(record.get("secret"), str) and moment_of(record) is not None
 
 
 def _history(secret: str, records: list[Record]) -> History:
     rotations: dict[str, Rotation] = {}
-    commands: list[tuple[float, Mapping[str, object]]] = []
+    commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []
     moves: list[tuple[float, str]] = []
     for record in records:
         at, name, version = moment_of(record) or 0.0, record.get("rotation"), record.get("version")
         command = _command(record)
-        if command and command not in (known for _, known in commands):
-            commands.append((at, command))
+        if command:
+            commands.setdefault(json.dumps(command, sort_keys=True), (at, command))
         if record.get("act") == Event.MOVED_BY_OTHERS:
             moves.append((at, str(record.get("message", ""))))
             continue
@@ -197,7 +275,7 @@ def _history(secret: str, records: list[Record]) -> History:
         windows=windows_of(records),
         unused=_unused_since(records),
         forgotten=_forgotten_since(records),
-        commands=tuple(commands),
+        commands=tuple(commands.values()),
         arrivals=tuple(arrivals),
         moves=tuple(moves),
         in_use=in_use_after(records),

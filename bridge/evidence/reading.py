@@ -3,33 +3,101 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
+from itertools import islice
 from typing import Any
 
-from bridge.evidence.chain import Line, Record
+from bridge.evidence.chain import Line, Record, Unread, is_intact
 from bridge.model.timestamps import instant
+
+_CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
+"""Marks a record in any wrapping, also as a string in a log shipper's JSON."""
+
+_MAX_INDENTED_LINES = 100_000
 
 
 def lines_of(name: str, text: Iterable[str]) -> Iterator[Line]:
     """Yield the lines that are records, or should be.
 
     A line may be a record, or a log line with a record in it. It may have a prefix, as in the
-    output of `docker service logs`. Other log lines are left out.
+    output of `docker service logs`. Other log lines are left out. Of the unread lines
+    between two records, only the first of each kind is yielded.
 
     Args:
         name: Name of the file.
     """
-    for number, line in enumerate(text, 1):
-        if not line.strip():
+    decoder = json.JSONDecoder(object_pairs_hook=partial(_object, {}))
+    number = after = 0
+    understood = in_log = False
+    reported = set[Unread]()
+    for number, entry in _entries(text):
+        found = _parsed(entry, decoder)
+        if isinstance(found, dict):
+            understood, in_log = True, "event" in found
+            if (record := _record_in(found)) is not None:
+                yield Line(f"{name}:{number}", record)
+                after = record["seq"] if isinstance(record.get("seq"), int) else after
+                reported.clear()
             continue
-        found = _parsed(line)
-        if found is None:
-            yield Line(f"{name}:{number}", None)
-        elif isinstance(found.get("record"), dict):
-            yield Line(f"{name}:{number}", found["record"])
-        elif "hash" in found:
-            yield Line(f"{name}:{number}", found)
+        unread = Unread.DAMAGED if found == Unread.TEXT and not in_log else found
+        if unread not in reported:
+            reported.add(unread)
+            yield Line(f"{name}:{number}", None, unread, after)
+    if number and not understood and Unread.UNKNOWN not in reported:
+        yield Line(name, None, Unread.UNKNOWN)
+
+
+def _entries(text: Iterable[str]) -> Iterator[tuple[int, str]]:
+    """Yield each line with its number; an indented object, as `jq` prints it, counts as one."""
+    lines = enumerate(map(str.rstrip, text), 1)
+    for number, line in lines:
+        parts = [line]
+        if line.lstrip() == "{":
+            closing = line.replace("{", "}")
+            for _, part in islice(lines, _MAX_INDENTED_LINES):
+                parts.append(part)
+                if part.removesuffix(",") == closing:
+                    break
+        if line not in {"", "[", "]"}:
+            yield number, "\n".join(parts).removesuffix(",")
+
+
+def _parsed(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | Unread:
+    """Return the record or log line in an entry, or else what the entry is."""
+    start = max(entry.find("{"), 0)
+    try:
+        found, end = decoder.raw_decode(entry, start)
+    except json.JSONDecodeError:
+        if entry.startswith('{"', start):
+            return Unread.DAMAGED
+        found, end = None, 0
+    except (ValueError, RecursionError):
+        return Unread.UNKNOWN
+    whole = found if isinstance(found, dict) and end == len(entry) else {}
+    if _record_in(whole) is not None:
+        return whole
+    if _CHAIN_KEY.search(entry.replace("\0", "")):  # zeros: UTF-16 appended to UTF-8
+        return Unread.UNKNOWN
+    return whole if "event" in whole else Unread.TEXT
+
+
+def _object(strings: dict[str, str], pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Build a JSON object. Equal strings are shared, since records repeat most of theirs."""
+    shared = strings.setdefault
+    found = {shared(k, k): shared(v, v) if isinstance(v, str) else v for k, v in pairs}
+    if len(found) < len(pairs):
+        raise ValueError("a key is given twice, and the hash would cover only one value")
+    return found
+
+
+def _record_in(found: dict[str, Any]) -> Record | None:
+    inner = found.get("record")
+    if isinstance(inner, dict) and "previous" not in found:
+        return inner
+    return found if "hash" in found and found.keys() & {"seq", "previous"} else None
 
 
 def instances_of(lines: Iterable[Line]) -> list[str]:
@@ -38,20 +106,14 @@ def instances_of(lines: Iterable[Line]) -> list[str]:
 
 
 def of_instance(lines: Iterable[Line], instance: str) -> list[Line]:
-    """Return the lines of one instance, including those that are not records."""
+    """Return the lines of one instance, and those that cannot prove to be of another."""
     return [
         line
         for line in lines
-        if line.record is None or str(line.record.get("instance", "")) == instance
+        if line.record is None
+        or str(line.record.get("instance", "")) == instance
+        or not is_intact(line.record)
     ]
-
-
-def _parsed(line: str) -> dict[str, Any] | None:
-    try:
-        found = json.loads(line[line.index("{") :])
-    except ValueError:
-        return None
-    return found if isinstance(found, dict) else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,12 +150,12 @@ class Wanted:
         before = replace(self, since=None)
         if not self.service:
             return [record for record in records if before.takes(record)]
-        secrets = {record.get("secret") for record in records if before.takes(record)}
+        secrets = {str(record.get("secret")) for record in records if before.takes(record)}
         of_all = replace(before, service="")
         return [
             record
             for record in records
-            if record.get("secret") in secrets
+            if str(record.get("secret")) in secrets
             and record.get("service", self.service) == self.service
             and of_all.takes(record)
         ]
