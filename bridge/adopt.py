@@ -89,18 +89,22 @@ def compare(
     now: float,
     *,
     patterns: Collection[str] = (),
+    owners: Mapping[str, str] | None = None,
 ) -> tuple[Compared, ...]:
     """Return the hand-made Docker secrets of a secret, newest first; empty if there are none.
 
     Args:
-        patterns: Patterns of further names, besides ``NAME`` and ``NAME_vN``.
+        patterns: Patterns of further names, besides ``NAME``, ``NAME_vN`` and ``adopt_names``.
+        owners: The secret that the configuration gives a Docker secret to, by its name. With an
+            entry ``db_v2``, the Docker secret of that name is no version of ``db``.
 
     Raises:
         CannotAdopt: They cannot be adopted, or none of them has Vault's current version, so that
             adopting them would roll services.
         VaultError, SwarmError: A server gives no usable answer.
     """
-    made = made_for(instance, secret.name, patterns, view)
+    named = made_for(instance, secret.name, (*patterns, *secret.adopt_names), view)
+    made = [each for each in named if (owners or {}).get(each.name, secret.name) == secret.name]
     if not made:
         return ()
     refused = never_adopted(secret) or in_the_way(

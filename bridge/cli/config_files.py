@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import json
 import os
-from pathlib import Path
-from typing import Any
+import re
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
-from bridge.errors import ConfigError
+from bridge.errors import ConfigError, Problem
+
+if TYPE_CHECKING:
+    from bridge.report.setup.stack_file import Stack
 
 
 @click.group()
@@ -40,7 +46,8 @@ def show(options: Options, *, resolved: bool) -> None:
 
 
 @command
-@click.argument("file", metavar="COMPOSE_FILE", type=click.Path())
+@click.argument("file", metavar="COMPOSE_FILE", type=click.Path(allow_dash=True))
+@click.argument("more", nargs=-1, metavar="[COMPOSE_FILE]...", type=click.Path(allow_dash=True))
 @click.option("--stack", default="", help="Name that it is deployed as. Default: its `name`.")
 @click.option(
     "--mount", default="secret", show_default=True, help="Where the KV engine is mounted."
@@ -53,33 +60,97 @@ def show(options: Options, *, resolved: bool) -> None:
 )
 @click.option("--field", default="password", show_default=True, help="Field of each path.")
 @click.pass_obj
-def convert(_options: Options, *, file: str, stack: str, mount: str, path: str, field: str) -> None:
-    """Write entries for the external secrets of a Compose file.
+def convert(
+    options: Options,
+    *,
+    file: str,
+    stack: str,
+    mount: str,
+    path: str,
+    field: str,
+    more: tuple[str, ...] = (),
+) -> None:
+    """Write entries for the external secrets of a stack.
 
-    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. The result
-    is a file for `include`, or the `secrets` of a configuration. A Compose file does not contain
-    the paths in Vault, so correct them.
+    Name its files in the order of their -c, and export its variables, as for `docker stack deploy`.
+    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Whatever is
+    left out or renamed otherwise is listed on stderr.
+
+    The result is a file for `include`, or the `secrets` of a configuration. A Compose file does not
+    contain the paths in Vault, so correct them.
     """
-    from bridge.config.yaml_file import read
-    from bridge.report.first_config import Answers, secrets_text
-    from bridge.report.from_compose import secrets_of
+    from bridge.encode.yaml import dump
+    from bridge.report import from_compose
 
-    if not Path(file).exists():
-        raise click.UsageError(f"{file}: there is no such file")
-    source = read(file)
-    if source.problems:
-        raise ConfigError(tuple(source.problems))
-    stack = stack or str(source.data.get("name") or "")
-    if not stack:
+    if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
+        raise click.UsageError("--path may have {stack} and {name}, and no other braces")
+    whole = read_stack((file, *more), stack)
+    if not whole.name or "$" in whole.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
+    result = from_compose.convert(whole, mount, path, field)
+    _validate(result.secrets)
+    for note in result.notes:
+        say(str(note), err=True)
+    for keys, why in (
+        (result.not_external, "they are not external"),
+        (result.unused, "no service here uses them"),
+    ):
+        if keys:
+            say(f"Left out, since {why}: {', '.join(keys)}", err=True)
+    if not result.secrets:
+        say("No service of this stack uses an external secret.", err=True)
+    if len(result.secrets) > 1 and "{name}" not in path:
+        say(
+            "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
+        )
+    if options.as_json:
+        print_json({"secrets": result.secrets})
+    else:
+        click.echo(dump({"secrets": result.secrets}), nl=False)
+
+
+def read_stack(files: Sequence[str], name: str) -> Stack:
+    """Read the files of a stack, ``-`` from stdin. Raises ``ConfigError``."""
+    from bridge.config.yaml_file import read_any
+    from bridge.report.setup.stack_file import Stack
+    from bridge.runtime.text_files import read_text
+
+    stack = Stack()
+    for file in files:
+        try:
+            text = read_text(sys.stdin.buffer if file == "-" else file)
+        except OSError as error:
+            raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
+        source = read_any(file, text, as_text=True)
+        if source.problems:
+            raise ConfigError(tuple(source.problems))
+        stack.add(source.data, source.problem, os.environ)
+    if files and not stack.services:
+        message = "it has no `services`: name all files of the stack"
+        raise ConfigError((Problem(files[0], 0, "", message),))
+    stack.name = name or stack.name
+    return stack
+
+
+def _validate(secrets: dict[str, Any]) -> None:
+    """Raise the ``ConfigError`` that loading these entries would raise."""
+    from pydantic import ValidationError
+
+    from bridge.config.complaints import translated
+    from bridge.config.rules import contradictions
+    from bridge.config.schema import document_model
+    from bridge.config.yaml_file import Source
+    from bridge.sources import kinds
+
+    vault = {"address": "https://vault", "auth": {"method": "token", "token_file": "token"}}
+    source = Source(file="the result would be invalid", data={"vault": vault, "secrets": secrets})
+    problems = contradictions(source)
     try:
-        secrets, others, unused = secrets_of(source.data, stack, path, field)
-    except (KeyError, IndexError, ValueError):
-        raise click.UsageError("--path may have {stack} and {name}, and no other braces") from None
-    for names, why in ((others, "they are not external"), (unused, "no service here uses them")):
-        if names:
-            click.echo(f"Left out, since {why}: {', '.join(names)}", err=True)
-    click.echo(secrets_text(Answers(address="", mount=mount, secrets=secrets)), nl=False)
+        document_model(kinds.KINDS).model_validate(source.data)
+    except ValidationError as error:
+        problems += translated(source, error)
+    if problems:
+        raise ConfigError(tuple(problems))
 
 
 @command

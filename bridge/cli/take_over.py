@@ -12,6 +12,7 @@ import click
 
 from bridge.cli.complete import configured
 from bridge.cli.option_values import seconds
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, console, print_json
 from bridge.errors import Exit, VaultRefused
 
@@ -80,7 +81,7 @@ def adopt(
             asked = operator.adopt(
                 {n: [e.adopted for e in made] for n, made in found.items()}, reason
             )
-            tell = _quiet if options.as_json else click.echo
+            tell = _quiet if options.as_json else say
             tell(asked)
             for name in found if wait else ():
                 follow(swarm, configuration.desired, name, timeout, tell=tell)
@@ -101,7 +102,7 @@ def _report(
         print_json({"secrets": secrets, "refused": refused, "asked": asks})
     else:
         for name, message in refused.items():
-            click.echo(f"{name} is left as it is: {message}", err=True)
+            say(f"{name} is left as it is: {message}", err=True)
 
 
 def _compared(
@@ -118,13 +119,22 @@ def _compared(
     view = look_at_swarm(swarm, desired.instance, now)
     with closing(Vault(configuration.settings.vault)) as vault:
         known = secrets_of(desired, names, vault, view, now)
+        owners = {n: each.name for each in known.values() for n in (each.name, *each.adopt_names)}
         for name in names or known:
             if name not in known:
                 refused[name] = "it is not in the configuration: add it there first"
                 continue
             servers = vault, swarm
             try:
-                made = compare(known[name], desired.instance, servers, view, now, patterns=patterns)
+                made = compare(
+                    known[name],
+                    desired.instance,
+                    servers,
+                    view,
+                    now,
+                    patterns=patterns,
+                    owners=owners,
+                )
             except (CannotAdopt, VaultRefused) as error:  # it concerns this one alone
                 refused[name] = str(error)
                 continue
@@ -142,9 +152,9 @@ def _show(found: Mapping[str, tuple[Compared, ...]]) -> None:
     from bridge.report.rows import Row, print_rows
 
     if not found:
-        click.echo("Nothing is to be adopted.")
+        say("Nothing is to be adopted.")
     for name, made in found.items():
-        click.echo(name)
+        say(name)
         print_rows(
             (Row(_mark(each), each.docker.name, _words(name, each)) for each in made), console()
         )

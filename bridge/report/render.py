@@ -1,18 +1,18 @@
 """Writes the names of the current versions for a stack file.
 
 ``docker stack deploy`` writes every service as its file defines it. A file that names
-``db_password_v1`` sends the services back to that version. So a stack file should contain no
-version, and take the current one from here, as an override file or as variables.
+``db_password_v1`` sends the services back to that version. So each deploy
+takes the current one from here, as an override file or as variables.
 """
 
 from __future__ import annotations
 
 import hashlib
-import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
 from bridge.model.desired import Desired
 from bridge.model.mirror import Mirror
@@ -39,6 +39,12 @@ class Names:
     current: dict[str, Mirror]
     absent: tuple[str, ...]
 
+    def by_key(self, keys: Mapping[str, str]) -> Names:
+        """Return the secrets of one stack under its keys, given the secret's name for each key."""
+        current = {key: self.current[name] for key, name in keys.items() if name in self.current}
+        needed = set(keys.values())
+        return Names(current, tuple(name for name in self.absent if name in needed))
+
 
 def current_names(desired: Desired, swarm: SwarmView) -> Names:
     """Return the newest versions that are neither set aside for a service nor ended."""
@@ -60,11 +66,13 @@ def override(names: Names, compose_version: str = "") -> str:
         compose_version: The value of ``version`` in the stack's file: ``docker stack deploy`` only
             merges files with the same value, and old versions of it require one.
     """
-    lines = [f'version: "{compose_version}"'] if compose_version else []
-    lines.append("secrets:" if names.current else "secrets: {}")
-    for name, mirror in names.current.items():
-        lines += [f"  {name}:", "    external: true", f"    name: {mirror.docker_name}"]
-    return "\n".join(lines) + "\n"
+    nested = re.fullmatch(r"3\.[0-4]", compose_version)  # `name` came with 3.5
+    secrets: dict[str, object] = {}
+    for key, mirror in names.current.items():
+        name = {"name": mirror.docker_name}
+        secrets[key] = {"external": name} if nested else {"external": True, **name}
+    version = {"version": compose_version} if compose_version else {}
+    return dump_compose({**version, "secrets": secrets})
 
 
 def own_configs(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
@@ -79,13 +87,12 @@ def own_configs(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
             and ``proxy``, the proxy's rules. They are beside the stack's own file.
     """
     start = "vault-bridge_" if instance == "default" else f"vault-bridge_{instance}_"
-    lines = [f'version: "{OWN_VERSION}"', "configs:"]
+    configs = {}
     for key, (file, content) in files.items():
         what = "config" if key == "bridge" else key
         digest = hashlib.sha256(content).hexdigest()[:12]
-        lines += [f"  {key}:", f"    file: {json.dumps(f'./{file}')}"]
-        lines += [f"    name: {start}{what}_{digest}"]
-    return "\n".join(lines) + "\n"
+        configs[key] = {"file": f"./{file}", "name": f"{start}{what}_{digest}"}
+    return dump_compose({"version": OWN_VERSION, "configs": configs})
 
 
 def variables(names: Names) -> str:

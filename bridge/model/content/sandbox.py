@@ -112,7 +112,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return self.from_string(tree, functions)
 
 
-def _through(function: Callable[..., Any], node: nodes.Expr, *args: int) -> nodes.Expr:
+def _through(function: Callable[..., Any], node: nodes.Node, *args: int) -> nodes.Expr:
     return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
 
 

@@ -1,0 +1,137 @@
+"""The command that gives `docker stack deploy` the names of the current Docker secrets."""
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.config_files import read_stack
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, print_json
+from bridge.errors import Exit
+
+if TYPE_CHECKING:
+    from bridge.model.desired import Desired
+    from bridge.model.swarm_view import SwarmView
+    from bridge.report.setup.stack_file import Stack
+
+
+def _compose_version(_context: click.Context, _option: click.Parameter, value: str) -> str:
+    if value and not re.fullmatch(r"3(\.\d{1,2})?", value):
+        raise click.BadParameter("3 or 3.x is needed, as the stack's file has it")
+    return value
+
+
+@command
+@click.argument("files", nargs=-1, metavar="[COMPOSE_FILE]...", type=click.Path(allow_dash=True))
+@click.option("--stack", default="", help="Name of the stack, whose `stack_keys` then apply.")
+@click.option(
+    "--env", is_flag=True, help="Print NAME_VERSION=N variables rather than an override file."
+)
+@click.option(
+    "--compose-version",
+    metavar="3.x",
+    default="",
+    callback=_compose_version,
+    help="`version`, as the stack's file has it. Default: that of COMPOSE_FILE.",
+)
+@click.option("--own", is_flag=True, help="Print the names of the bridge's own Docker configs.")
+@click.pass_obj
+def render(
+    options: Options,
+    *,
+    env: bool,
+    compose_version: str,
+    own: bool,
+    files: tuple[str, ...] = (),
+    stack: str = "",
+) -> None:
+    """Print the current Docker secrets' names for `docker stack deploy`.
+
+    It prints an override file for the last -c, or variables for `name: x_v${X_VERSION:?}`. It needs
+    only the swarm. Secrets without any version yet are left out, and the exit code is then 3.
+
+    Given the stack's files, it writes the override under the keys that they use. Otherwise the keys
+    are the secrets' names and their `stack_keys`.
+
+    With `--own` it prints names for the Docker configs of the bridge's own stack, made from the
+    content of the configuration and of the `haproxy.cfg` beside it. A Docker config never changes,
+    so new content needs a new name. That needs no server.
+    """
+    if (own or env) and (files or stack):
+        raise click.UsageError("COMPOSE_FILE and --stack are for the override file only")
+    if own and (env or compose_version):
+        raise click.UsageError("--own is a file of its own, with the stack's version")
+    if own:
+        _print_own(options)
+        return
+    absent = _print_names(options, read_stack(files, stack), compose_version, env=env)
+    if absent:
+        say(
+            f"No version of {', '.join(absent)} is mirrored yet; `vault-bridge status` says"
+            " what it waits for.",
+            err=True,
+        )
+        sys.exit(Exit.HELD)
+
+
+def _print_own(options: Options) -> None:
+    from bridge.report.render import own_configs
+    from bridge.runtime.text_files import read_bytes
+
+    instance, config = options.load().desired.instance, Path(options.config)
+    there = {}
+    for key, file in {"bridge": config, "proxy": config.with_name("haproxy.cfg")}.items():
+        try:
+            there[key] = file.name, read_bytes(file)
+        except FileNotFoundError:
+            continue
+        except OSError as error:
+            raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
+    click.echo(own_configs(instance, there), nl=False)
+
+
+def _print_names(options: Options, stack: Stack, version: str, *, env: bool) -> tuple[str, ...]:
+    """Print the names in the requested form; return the secrets that have no version."""
+    from bridge.decide.inferred import with_mirrored
+    from bridge.observe_swarm import look_at_swarm
+    from bridge.report.render import current_names, override, variables
+    from bridge.servers.swarm import Swarm
+
+    configuration = options.load()
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        view = look_at_swarm(swarm, configuration.desired.instance, time.time())
+    desired = with_mirrored(configuration.desired, view)
+    names = current_names(desired, view)
+    if stack.name or stack.services or not (env or options.as_json):
+        names = names.by_key(_keys(stack, desired, view))
+    if options.as_json:
+        current = {name: mirror.docker_name for name, mirror in names.current.items()}
+        print_json({"secrets": current, "absent": list(names.absent)})
+    else:
+        click.echo(variables(names) if env else override(names, version or stack.version), nl=False)
+    return names.absent
+
+
+def _keys(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
+    from bridge.report.setup.stack_keys import assumed_keys, keys_in_configuration, keys_in_files
+
+    if stack.services:
+        keys = keys_in_files(stack, desired, view)
+        if others := [key for key, name in keys.items() if not name]:
+            say(f"Left out, since they name no secret of the bridge: {', '.join(others)}", err=True)
+        return keys
+    keys = keys_in_configuration(stack.name, desired, view)
+    if assumed := assumed_keys(stack.name, desired, view):
+        say(
+            f"This applies only where the stack's key is the secret's name: {', '.join(assumed)}."
+            " `vault-bridge render COMPOSE_FILE` takes the keys from the stack.",
+            err=True,
+        )
+    return keys

@@ -1,0 +1,1 @@
+"""Reads and writes the files with which users set the bridge up."""

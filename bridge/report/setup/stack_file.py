@@ -1,0 +1,209 @@
+"""What the files of a stack say about secrets, merged as ``docker stack deploy`` merges them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from bridge.errors import ConfigError, Problem
+from bridge.report.setup.interpolation import interpolate
+
+Key = tuple[str | int, ...]
+Locate = Callable[[str], Problem]
+"""Gives a message the file, line and key of something."""
+
+_UNSET = re.compile(r"\$\{(\w+)\}")
+_UNSET_VERSION = re.compile(r"[_.-](?:v\$\{\w+\}|\$\{(?:\w*_)?(?i:v|ver|rev|\w*version)\})\Z")
+_FILE_FIELDS = ("target", "uid", "gid", "mode")
+
+
+@dataclass(frozen=True, slots=True)
+class StackSecret:
+    """An entry of the top-level ``secrets``.
+
+    Attributes:
+        name: The Docker secret; empty if the deploy creates it as ``STACK_KEY``. A variable without
+            a value stays in it as ``${NAME}``.
+    """
+
+    name: str
+    external: bool
+    locate: Locate
+
+    def known_name(self) -> str:
+        """Return the name, less a version that is an unset variable. Raises ``ConfigError``."""
+        return resolved(_UNSET_VERSION.sub("", self.name), self.locate)
+
+
+@dataclass(frozen=True, slots=True)
+class StackReference:
+    """An entry of a service's ``secrets``.
+
+    Attributes:
+        file: Its ``target``, and ``uid``, ``gid`` and an octal ``mode`` where given.
+    """
+
+    key: str
+    file: Mapping[str, str]
+    locate: Locate
+
+
+def resolved(text: str, locate: Locate) -> str:
+    """Return a text if all its variables had a value. Raises ``ConfigError``."""
+    if names := _UNSET.findall(text):
+        message = (
+            f"no value for {', '.join(f'${name}' for name in names)}: export the variables as for"
+            " `docker stack deploy`, which reads no .env file either"
+        )
+        raise ConfigError((locate(message),))
+    return text
+
+
+@dataclass(slots=True)
+class Stack:
+    """The secrets and references of all files that were added.
+
+    Attributes:
+        name, version: The top-level keys; empty where absent.
+        notes: What Docker reads differently than it looks.
+    """
+
+    name: str = ""
+    version: str = ""
+    secrets: dict[str, StackSecret] = field(default_factory=dict)
+    services: dict[str, list[StackReference]] = field(default_factory=dict)
+    notes: list[Problem] = field(default_factory=list)
+
+    def add(
+        self,
+        data: Mapping[str, Any],
+        problem: Callable[[Key, str], Problem],
+        environ: Mapping[str, str],
+    ) -> None:
+        """Merge in the next file, whose scalars are as written. Raises ``ConfigError``."""
+        file = _File(problem, environ, self.notes)
+        file.mapping(data, ())
+        self.name = file.text(data.get("name"), ("name",)) or self.name
+        self.version = self.version or file.text(data.get("version"), ("version",))
+        file.unread(data, ("include",))
+        for key, given in file.mapping(data.get("secrets"), ("secrets",)).items():
+            self.secrets[key] = file.secret(key, given)
+        for service, given in file.mapping(data.get("services"), ("services",)).items():
+            references = file.references(given, ("services", service))
+            earlier = self.services.get(service)
+            self.services[service] = self._merged(earlier, references) if earlier else references
+
+    def _merged(
+        self, earlier: list[StackReference], later: list[StackReference]
+    ) -> list[StackReference]:
+        kept = {reference.key: reference for reference in (*earlier, *later)}
+        message = (
+            "left out: of a service in several files, Docker keeps a secret's last target only"
+        )
+        self.notes += (
+            each.locate(message)
+            for each in (*earlier, *later)
+            if each.file["target"] != kept[each.key].file["target"]
+        )
+        return list(kept.values())
+
+    def used(self) -> dict[str, StackSecret]:
+        """Return the secrets that services refer to, by key. Raises ``ConfigError``."""
+        references = [each for listed in self.services.values() for each in listed]
+        missing = tuple(
+            each.locate(
+                f"{each.key!r} is not declared below the top-level `secrets`: name all files of"
+                " the stack, in the order of their -c"
+            )
+            for each in references
+            if each.key not in self.secrets
+        )
+        if missing:
+            raise ConfigError(missing)
+        return {each.key: self.secrets[each.key] for each in references}
+
+
+@dataclass(frozen=True, slots=True)
+class _File:
+    problem: Callable[[Key, str], Problem]
+    environ: Mapping[str, str]
+    notes: list[Problem]
+
+    def _error(self, at: Key, message: str) -> ConfigError:
+        return ConfigError((self.problem(at, message),))
+
+    def mapping(self, value: object, at: Key) -> Mapping[str, Any]:
+        if not isinstance(value, Mapping | None):
+            raise self._error(at, "a mapping is needed")
+        for key in value or ():
+            if not re.fullmatch(r"x-.*|[\w.-]+", key, re.ASCII):
+                raise self._error((*at, key), "Docker takes only letters, digits, `_`, `-` and `.`")
+        return value or {}
+
+    def text(self, value: object, at: Key) -> str:
+        if isinstance(value, dict | list):
+            raise self._error(at, "text is needed")
+        try:
+            text = "" if value is None else str(value)
+            return interpolate(text, self.environ, lambda name: f"${{{name}}}")
+        except ValueError as error:
+            raise self._error(at, str(error)) from None
+
+    def _whole_text(self, value: object, at: Key) -> str:
+        return resolved(self.text(value, at), partial(self.problem, at))
+
+    def unread(self, data: Mapping[str, Any], at: Key) -> None:
+        if at[-1] in data:
+            message = (
+                "left out, since `docker stack deploy` does not support it; pass the output of"
+                " `docker compose config`"
+            )
+            self.notes.append(self.problem(at, message))
+
+    def secret(self, key: str, value: object) -> StackSecret:
+        at = ("secrets", key)
+        given = self.mapping(value, at)
+        name, external = given.get("name"), given.get("external")
+        if isinstance(external, dict):
+            name, external = name or self.mapping(external, (*at, "external")).get("name"), "true"
+        external = self._whole_text(external, (*at, "external")).lower() in _TRUE
+        name = self.text(name, (*at, "name")) or (key if external else "")
+        return StackSecret(name, external, partial(self.problem, at))
+
+    def references(self, value: object, at: Key) -> list[StackReference]:
+        service = self.mapping(value, at)
+        self.unread(service, (*at, "extends"))
+        listed = service.get("secrets") or []
+        if not isinstance(listed, list):
+            raise self._error((*at, "secrets"), "a list is needed")
+        return [self._reference(each, (*at, "secrets", i)) for i, each in enumerate(listed)]
+
+    def _reference(self, value: object, at: Key) -> StackReference:
+        given = self.mapping(value, at) if isinstance(value, dict) else {"source": value}
+        for name in given:
+            if name not in {"source", *_FILE_FIELDS} and not name.startswith("x-"):
+                message = f"unknown key; known here: source, {', '.join(_FILE_FIELDS)}"
+                raise self._error((*at, name), message)
+        key = self._whole_text(given.get("source"), at)
+        texts = {name: self.text(given.get(name), (*at, name)) for name in _FILE_FIELDS}
+        file = {"target": key} | {name: text for name, text in texts.items() if text}
+        if "mode" in file:
+            file["mode"] = self._mode(str(given["mode"]), file["mode"], (*at, "mode"))
+        return StackReference(key, file, partial(self.problem, at))
+
+    def _mode(self, written: str, text: str, at: Key) -> str:
+        """Return a mode in octal. Docker reads a variable's value as decimal, even ``0440``."""
+        try:
+            bits = int(re.sub(r"^0(?=\d)", "0o", text), 0) if written == text else int(text)
+        except ValueError:
+            return text
+        if re.fullmatch("0?[4-7][0-7]{2}", text) and bits != int(text, 8):
+            message = f"Docker reads {text} as a decimal number here, which is the mode 0{bits:o}"
+            self.notes.append(self.problem(at, message))
+        return f"0{bits:03o}"
+
+
+_TRUE = frozenset(("true", "yes", "y", "on"))
