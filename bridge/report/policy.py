@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import assert_never
 
@@ -12,6 +13,7 @@ from bridge.model.settings import AppRole, CertLogin, JwtLogin, TokenFile, Vault
 from bridge.model.source import Source
 from bridge.model.vault_names import CUSTODY, PIPELINE
 from bridge.report.policy_text import policy_text, split
+from bridge.report.vault_status.rules import bridge_rules, reader_rules
 from bridge.report.vault_writes import VaultWrite
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import units_of
@@ -159,12 +161,12 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if needed_lease_rules(desired, vault) else None
     rules += (role,) if role else ()
-    return (*rules, *signing_rules(vault), *own_rules(vault))
+    return (*rules, *bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
 
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
     """Return the whole policy as one text, whatever its size. Raises ``NoPolicy``."""
-    return policy_text(_header(desired, vault.policy), rules_of(desired, vault))
+    return policy_text(_header(desired, vault, vault.policy), rules_of(desired, vault))
 
 
 def policy_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
@@ -179,11 +181,33 @@ def policy_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
         vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault)}
         vital.update(creds_rules(desired), *(rules_for(s) for s in desired.sources if s.leased))
         parts = split(tuple(sorted(rules, key=lambda rule: rule not in vital)))
-    names = [vault.policy, *(f"{vault.policy}.part-{n}" for n in range(2, len(parts) + 1))]
-    return {
-        name: policy_text(_header(desired, name), part)
-        for name, part in zip(names, parts, strict=True)
-    }
+    return _named(vault.policy, parts, lambda name: _header(desired, vault, name))
+
+
+def reader_name(vault: VaultSettings) -> str:
+    """Return the name of the policy for reading the status in Vault."""
+    return f"{vault.policy}-reader"
+
+
+def reader_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return that policy, as ``policy_parts`` does; empty without ``vault.status``."""
+
+    def header(name: str) -> list[str]:
+        return [
+            f"For `vault-bridge wait` and for reading the status: the policy {name}.",
+            "Vault applies only the most specific path. A token that also has secret/* would lose",
+            "its other capabilities on these paths, and does not need this policy.",
+        ]
+
+    rules = reader_rules(desired, vault)
+    return _named(reader_name(vault), split(rules), header) if rules else {}
+
+
+def _named(
+    first: str, parts: list[list[Rule]], header: Callable[[str], list[str]]
+) -> dict[str, str]:
+    names = [first, *(f"{first}.part-{n}" for n in range(2, len(parts) + 1))]
+    return {name: policy_text(header(name), part) for name, part in zip(names, parts, strict=True)}
 
 
 def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
@@ -192,12 +216,13 @@ def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     return policy_parts(desired, vault) | ({custody_name(vault): custody} if custody else {})
 
 
-def _header(desired: Desired, name: str) -> list[str]:
+def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
     namespaces = sorted({source.namespace for source in desired.sources if source.namespace})
     return [
         f"The least that vault-bridge needs for this configuration: the policy {name}.",
         *(f"It belongs into the namespace {namespace}." for namespace in namespaces),
         "`vault-bridge policy --commands` prints the commands that put it in place.",
+        *(["`vault-bridge policy --reader` is for reading the status."] if vault.status else []),
     ]
 
 
