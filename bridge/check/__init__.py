@@ -11,6 +11,7 @@ from bridge.check.logins_and_probes import check_drivers
 from bridge.check.receivers import check_receivers
 from bridge.check.swarm import check_swarm
 from bridge.check.vault import check_vault
+from bridge.check.vault_status import check_status
 from bridge.model.desired import Desired
 from bridge.model.findings import Finding, Level
 from bridge.model.settings import Settings
@@ -37,5 +38,6 @@ def check(
     with closing(Vault(settings.vault)) as vault, closing(Swarm(settings.docker)) as swarm:
         readers = swarm if values else None
         seen = yield from check_vault(vault, desired, settings, now, readers=readers)
+        yield from check_status(vault, desired, settings.vault)
         yield from check_audit(vault, settings)
         yield from check_swarm(swarm, desired, settings, now, seen)

@@ -25,6 +25,7 @@ from bridge.cli import (
     show_status,
     take_over,
     tell,
+    wait,
 )
 from bridge.cli.output import say
 from bridge.cli.shared import COMMON
@@ -47,6 +48,7 @@ for _command in (
     act.sync,
     look.plan,
     show_status.status,
+    wait.wait,
     ask.rollback,
     ask.pause,
     ask.resume,

@@ -36,6 +36,14 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
             "vault-bridge status --json | jq -r '.secrets[] | select(.state != \"Synced\") | .name'"
         ),
     },
+    "wait": {
+        "After `vault kv put`, wait until the former key may be revoked": (
+            "vault-bridge wait secret/shop/api --until unused"
+        ),
+        "Require two swarms to run version 7": (
+            "vault-bridge wait secret/shop/api --version 7 --instance berlin --instance paris"
+        ),
+    },
     "rollback": {
         "Go back to the version before, and wait until services are on it": (
             'vault-bridge rollback db_password --reason "logins fail" --wait'

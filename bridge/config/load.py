@@ -153,6 +153,28 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
     return SwarmPart(str(instance), _docker(docker, _from(Path(file).absolute().parent)))
 
 
+def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
+    """Return how to reach Vault without a configuration file; its ``auth`` means nothing.
+
+    Raises:
+        ConfigError: A variable cannot be used.
+    """
+    data = {
+        "vault": {"auth": {"method": "token", "token_file": os.devnull}},
+        "docker": {"host": schema.Docker().host},
+    }
+    variables = fill_from(data, environ)
+    try:
+        return _settings(schema.Document.model_validate(data), Path.cwd()).vault
+    except ValidationError as error:
+        found = ((".".join(map(str, each["loc"])), each["msg"]) for each in error.errors())
+        problems = (
+            Problem(variables.get(key, key), 0, "", message.removeprefix("Value error, "))
+            for key, message in found
+        )
+        raise ConfigError(tuple(problems)) from None
+
+
 _PART = 200
 """Secrets that are checked at once."""
 
@@ -267,7 +289,8 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
 
 def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
     (kind,) = kinds.TREES
-    own = own_paths(f"{tree.kv.mount}/{tree.kv.prefix}", document.vault.status)
+    trigger = f"{at.mount}/{at.path}" if (at := document.poll.trigger) else ""
+    own = own_paths(f"{tree.kv.mount}/{tree.kv.prefix}", document.vault.status, trigger)
     return DesiredTree(
         place=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
