@@ -26,6 +26,8 @@ from bridge.model.vault_view import VaultView
 from bridge.model.world import World
 from bridge.observe_swarm import look_at_swarm
 from bridge.servers.swarm import Swarm
+from bridge.vault_answers import is_away
+from bridge.vault_schedule import LONGEST_PERIOD, watch_period
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -54,11 +56,14 @@ Ask = Callable[[Sequence["Source"]], VaultView]
 """Asks Vault for some paths."""
 
 
-def plan_beside(configuration: Configuration, ask: Ask) -> tuple[World, Plan, Told] | None:
+def plan_beside(
+    configuration: Configuration, ask: Ask, *, fresh: bool = False
+) -> tuple[World, Plan, Told] | None:
     """Plan with what the bridge that runs here knows about Vault.
 
     Args:
         ask: Asks Vault for what that bridge does not watch.
+        fresh: Take longer than ``PATIENCE`` if needed, see ``_refreshed``.
 
     Returns:
         None if no bridge that watches this Vault runs here, or if its view cannot be used.
@@ -66,8 +71,10 @@ def plan_beside(configuration: Configuration, ask: Ask) -> tuple[World, Plan, To
     Raises:
         SwarmError: The swarm gives no usable answer.
     """
-    desired = configuration.desired
+    desired, began = configuration.desired, time.time()
     told = _look(configuration, ask)
+    if told and fresh:
+        told = _refreshed(told, configuration, ask, began)
     if told is None:
         return None
     memory = told.memory
@@ -90,6 +97,28 @@ def plan_beside(configuration: Configuration, ask: Ask) -> tuple[World, Plan, To
             world = World(seen.view, view)
             planned = decide(desired, world, memory, time.time())
     return world, planned, seen
+
+
+def _refreshed(told: Told, configuration: Configuration, ask: Ask, began: float) -> Told | None:
+    """Have the bridge read all paths again whose answers are older than this command.
+
+    That makes up for the long period of ``poll.interval: auto``, and takes 15 s at most. Where the
+    user or ``max_rps`` sets the period, the view keeps its age, which the command shows.
+    """
+    settings, count = configuration.settings, len(told.view.paths)
+    large = watch_period(None, count, settings.vault.max_rps) >= LONGEST_PERIOD
+    if large or settings.poll_interval is not None:
+        return told
+    found: Told | None = told
+    while found and time.time() < began + LONGEST_PERIOD / 2:
+        view = found.view
+        stale = [
+            s for s, seen in view.paths.items() if view.asked_at(s) < began and not is_away(seen)
+        ]
+        if not stale:
+            break
+        found = _look(configuration, ask, stale)
+    return found
 
 
 def _look(configuration: Configuration, ask: Ask, again: Sequence[Source] = ()) -> Told | None:

@@ -16,9 +16,11 @@ from bridge.clock import Clock
 from bridge.config import Configuration
 from bridge.errors import NO_ANSWER, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
 from bridge.evidence.auditor import Unwritten
+from bridge.health_socket import ask_view
 from bridge.listen import Event, Listener, is_heartbeat
 from bridge.logs import identify, logger
 from bridge.model.cycle_report import CycleReport
+from bridge.model.labels import source_label
 from bridge.model.leadership import TTL
 from bridge.model.memory import Memory
 from bridge.model.plan import Plan
@@ -44,6 +46,9 @@ CREDENTIAL_LOOK = 3600.0
 
 CREDENTIAL_AGAIN = 60.0
 """The same after a request that Vault did not answer."""
+
+PROMPT = 0.2
+"""Seconds for handing a request to the leader; its answer is not needed."""
 
 
 class OtherConfiguration(BridgeError):
@@ -84,6 +89,7 @@ class Loop:
         log = logger()
         self._desired = configuration.desired
         self._docker = configuration.settings.docker
+        self._polls_quietly = configuration.settings.poll_interval is None
         self._clock = clock or Clock()
         self._wiring = Wiring(configuration, clock=self._clock, ttl=ttl, vault=vault, swarm=swarm)
         self._cancellation = self._wiring.cancellation
@@ -306,6 +312,7 @@ class Loop:
             step = self._whole_step(vault=True)
             if apply_fields and self._ask_for_fields(step):
                 step = self._whole_step()
+            self._prompt_leader(step)
             while not (step.plan.finished or self._cancellation.asked):
                 self._must_agree(step)
                 if progress:
@@ -319,6 +326,12 @@ class Loop:
         if progress:
             progress(self._report(step, began))
         return step.plan, step.plan.finished
+
+    def _prompt_leader(self, step: Step) -> None:
+        """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
+        if self._polls_quietly and step.leader and not step.plan.finished:
+            labels = [source_label(source) for source in step.world.vault.paths]
+            ask_view(self._desired.instance, labels, PROMPT)
 
     def _keep_to(self, reviewed: PlanFile) -> None:
         """Verify that the plan matches what is due now, and change nothing else from now on.

@@ -138,6 +138,16 @@ class VaultAnswers:
         self._release_at, self._views = _NEVER, None
         return True
 
+    @property
+    def held_back(self) -> int:
+        """Number of paths with a change that is held back, not counting errors that pass."""
+        pending = self._pending.items()
+        return sum(_is_change(found, self._seen.get(source)) for source, (found, _) in pending)
+
+    def changed(self, seen: Seen) -> list[Source]:
+        """Return the paths that were changed in Vault, by answers that are not noted yet."""
+        return [s for s, found in seen.items() if _is_change(found, self._seen.get(s))]
+
     def is_outdated(self, source: Source, started: float) -> bool:
         """Return whether something that was read at this time has to be read again."""
         return started < self._not_before.get(source, started)
@@ -184,6 +194,20 @@ class VaultAnswers:
             return False
         self._seen[source] = found
         return awaited or before is not None
+
+
+def is_away(found: Document | Unreadable) -> bool:
+    """Return whether an answer is an error that says nothing about the path."""
+    return isinstance(found, Unreadable) and found.away
+
+
+def _is_change(found: Document | Unreadable, before: Document | Unreadable | None) -> bool:
+    if before is None or found is before or is_away(found) or is_away(before):
+        return False
+    if isinstance(found, KvDocument) and isinstance(before, KvDocument):
+        # Not the custom metadata, which bridges write themselves.
+        return (found.current, found.versions) != (before.current, before.versions)
+    return found != before
 
 
 def _is_newer(found: Document | Unreadable, before: Document | Unreadable) -> bool:

@@ -32,16 +32,20 @@ class VaultSchedule:
         period: Seconds between two requests for the same unit.
         offset: Place of the first unit in the period, from 0 to 1, so that two bridges do not ask
             at the same moments.
+        brisk: Replaces the period in the pauses after an outage and after a read out of turn.
 
     Attributes:
         away: Whether Vault as a whole is unavailable.
         resumes: When Vault is asked again while it is unavailable.
     """
 
-    def __init__(self, units: Sequence[Unit], period: float, offset: float) -> None:
+    def __init__(
+        self, units: Sequence[Unit], period: float, offset: float, brisk: float | None = None
+    ) -> None:
         self.away = False
         self.resumes = 0.0
-        self._period = period
+        self._period, self._brisk = period, brisk or period
+        self._again: dict[Unit, float] = {}
         self._offset = offset
         self._troubles = 0
         self._probing = False
@@ -88,9 +92,10 @@ class VaultSchedule:
             self.away = self._probing = False
             self._troubles = 0
             self.all_due(started)
-        number = self._unit_of.get(unit.sources[0])
+        number, again = self._unit_of.get(unit.sources[0]), self._again.pop(unit, started)
         if number is not None and self._units[number] is unit:
-            self._plan(number, max(self._next_place(number, started), started + pause))
+            due = max(self._next_place(number, started), started + pause)
+            self._plan(number, min(due, again) if again > started else due)
 
     def failed(self, unit: Unit, now: float, retry_after: float) -> None:
         """Plan the next attempt after Vault as a whole gave no answer.
@@ -102,8 +107,8 @@ class VaultSchedule:
             self.rest(now + retry_after)
         if not self.away or self._probing:
             self._troubles = min(self._troubles + 1, _MOST_DOUBLINGS)
-            pause = self._period * 2.0**self._troubles
-            pause = min(pause, max(self._period, LONGEST_PAUSE))
+            pause = self._brisk * 2.0**self._troubles
+            pause = min(pause, max(self._brisk, LONGEST_PAUSE))
             self.resumes = now + pause
         # Else it is one of several that were under way when Vault went away.
         self.resumes = max(self.resumes, self._left_alone)
@@ -126,14 +131,22 @@ class VaultSchedule:
         self._preferred.clear()
         self._preferred.update(self._unit_of[s] for s in sources if s in self._unit_of)
 
-    def want(self, sources: Iterable[Source], when: float) -> None:
-        """Read these by this time at the latest, before others that are due."""
+    def want(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
+        """Read these by this time at the latest; a request under way that is older does not count.
+
+        Args:
+            first: Whether they go before others that are due.
+        """
         for source in sources:
             number = self._unit_of.get(source)
             if number is None:
                 continue
-            self._wanted.add(number)
-            if number in self._due and self._due[number] > when:
+            if first:
+                self._wanted.add(number)
+            if number not in self._due:
+                unit = self._units[number]
+                self._again[unit] = max(when, self._again.get(unit, when))
+            elif self._due[number] > when:
                 self._plan(number, when)
 
     def all_due(self, now: float) -> None:
@@ -146,7 +159,7 @@ class VaultSchedule:
             self._due[number] = now
         self._heap = [(now, number) for number in sorted(self._due)]
 
-    def lay_out(self, units: Sequence[Unit], period: float) -> None:
+    def lay_out(self, units: Sequence[Unit], period: float, brisk: float | None = None) -> None:
         """Use other units from now on; each source remains due at the same time.
 
         A unit that is being read stays so: a list of very many folders is not begun a second time.
@@ -159,7 +172,7 @@ class VaultSchedule:
             for numbers in (self._wanted, self._preferred)
         )
         under_way = {id(unit) for n, unit in enumerate(self._units) if n not in self._due}
-        self._period = period
+        self._period, self._brisk = period, brisk or period
         self._lay_out(units, due, under_way)
         self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
         self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
@@ -189,9 +202,9 @@ class VaultSchedule:
         return self._heap[0][1] if self._heap else None
 
     def _next_place(self, number: int, started: float) -> float:
-        """Return the time of a unit's next place, at least half a period after a request."""
+        """Return the time of a unit's next place, at least half a brisk period after a request."""
         place = (self._offset + number / len(self._units)) % 1.0 * self._period
-        periods = (started + self._period / 2 - place) // self._period + 1
+        periods = (started + self._brisk / 2 - place) // self._period + 1
         return place + periods * self._period
 
     def _plan(self, number: int, when: float) -> None:
@@ -200,7 +213,7 @@ class VaultSchedule:
 
 
 def watch_period(interval: float | None, units: int, max_rps: float) -> float:
-    """Return the seconds between two requests for one path.
+    """Return the seconds between two requests for one path, before ``pace_of`` slows ``auto``.
 
     Args:
         interval: The configured value. None: as often as half of ``max_rps`` allows, with

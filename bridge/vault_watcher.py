@@ -10,28 +10,25 @@ import contextlib
 import random
 import threading
 from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from dataclasses import replace
 from math import inf
 
 from bridge.clock import Clock
-from bridge.errors import Cancelled
+from bridge.errors import Cancelled, VaultError, VaultUnreachable
 from bridge.logs import logger, where
 from bridge.model.desired import Desired
 from bridge.model.events import Event
 from bridge.model.settings import Settings
 from bridge.model.source import Source
 from bridge.model.vault_view import PathList, VaultView
+from bridge.observe.vault import throttle, trigger
+from bridge.observe.vault.pace import Load, RecentChanges, pace_of
 from bridge.observe_vault import is_up_after, look_at
 from bridge.servers.vault import Vault
 from bridge.sources.folder import Apart, Unit
 from bridge.sources.units import Units
-from bridge.vault_answers import Seen, VaultAnswers
-from bridge.vault_schedule import (
-    MOST_OF_RPS,
-    VaultSchedule,
-    list_pause,
-    watch_period,
-    with_lists,
-)
+from bridge.vault_answers import Seen, VaultAnswers, is_away
+from bridge.vault_schedule import MOST_OF_RPS, VaultSchedule, list_pause
 
 FIRST_LOOK = 2.0
 """Most seconds that a cycle waits for missing answers. A first look at some hundred paths takes
@@ -46,6 +43,12 @@ STAND_IN = 0.25
 
 LONGEST_HOLD_BACK = 5.0
 """Most seconds for which a change is held back that may be one of many."""
+
+RETRY = 2.0
+"""Most seconds until a path is read again after its first error that may pass."""
+
+TRIGGER_RETRY = 10.0
+"""Most seconds between two reads of a trigger that cannot be read."""
 
 _SIGNAL_GAP = 0.05
 """Seconds after which a wait checks whether to stop, since a signal handler cannot notify it."""
@@ -73,17 +76,24 @@ class VaultWatcher:
     ) -> None:
         self._vault = vault
         self._beside = beside
+        # A session that the caller of ``Loop`` supplies need not report these.
+        self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
         self._clock = clock
         self._sources, self._listing = desired.sources, 0
         self._threads = settings.vault.max_connections
-        self._interval, self._max_rps = settings.poll_interval, settings.vault.max_rps
+        self._settings, self._max_rps = settings, settings.vault.max_rps
+        self._lookups, self._lookups_asked = 0, False
+        self._recent, self._throttle = RecentChanges(), throttle.Throttle()
+        self._failing: set[Source] = set()
+        self._named: set[Source] = set()
+        self._triggered = ""
         self._units, self._logins = Units(self._sources), 0
         self._fresh_from, self._stale = 0.0, set[Source]()
         units = self._units.at(clock.boot())
-        period = watch_period(self._interval, len(units), self._max_rps)
+        self._pace = pace = pace_of(Load.of(units), settings)
         offset = random.random()  # noqa: S311 - no secret depends on it
-        self._schedule = VaultSchedule(units, period, offset)
-        self._answers = VaultAnswers(self._sources, _hold_back(period))
+        self._schedule = VaultSchedule(units, pace.period, offset, pace.brisk)
+        self._answers = VaultAnswers(self._sources, _hold_back(pace.brisk))
         lock = threading.Lock()
         self._changed = threading.Condition(lock)
         self._answered = threading.Condition(lock)
@@ -97,8 +107,23 @@ class VaultWatcher:
 
     @property
     def period(self) -> float:
-        """Seconds between two requests for one path, as far as ``max_rps`` allows."""
-        return self._schedule.period
+        """Seconds between two requests for one path, as far as ``max_rps`` and Vault allow."""
+        throttled = self._schedule.count * self._throttle.gap(self._clock.boot())
+        return max(self._schedule.period, throttled)
+
+    def lookup_period(self, requests: int) -> float:
+        """Make room for so many lease look-ups; return the seconds between two rounds of them."""
+        with self._changed:
+            if requests != self._lookups:
+                self._lookups = requests
+                self._lay_out(self._clock.boot())
+            return self._pace.lookups
+
+    def take_lookups_asked(self) -> bool:
+        """Return whether the trigger has named a role since the previous call."""
+        with self._changed:
+            asked, self._lookups_asked = self._lookups_asked, False
+            return asked
 
     @property
     def due(self) -> float | None:
@@ -111,7 +136,8 @@ class VaultWatcher:
         with self._changed:
             ahead = self._clock.ahead
             again = self._schedule.resumes + ahead if self._answers.down else None
-            return self._answers.view(ahead, again)
+            view = self._answers.view(ahead, again)
+            return replace(view, triggered=self._triggered) if self._triggered else view
 
     def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what is known, for a command beside this bridge; None while no threads watch.
@@ -129,17 +155,21 @@ class VaultWatcher:
             began = self._clock.boot()
             quick = self._schedule.count <= patience * self._max_rps * MOST_OF_RPS
             known = set(self._sources)
-            self._fresh_from, self._stale = began, known if quick else known.intersection(again)
+            self._fresh_from = began
+            # Another command may still be waiting for its own.
+            self._stale = known if quick else known.intersection((*again, *self._stale))
             self._wait_for_stale(began + patience)
+            if self._answers.release(inf):
+                self._ring()
         return self.view()
 
     def _wait_for_stale(self, end: float) -> None:
+        self._schedule.want(self._stale, self._fresh_from)
+        self._changed.notify_all()
         while self._stale and not self._answers.down:
             left = end - self._clock.boot()
             if left <= 0:
                 return
-            self._schedule.want(self._stale, self._fresh_from)
-            self._changed.notify_all()
             self._answered.wait(left)
 
     def want(self, sources: Iterable[Source], seconds: float) -> None:
@@ -151,9 +181,11 @@ class VaultWatcher:
             self._changed.notify_all()
 
     def prefer(self, sources: Iterable[Source]) -> None:
-        """Read these first of what is due."""
+        """Read these first of what is due, since they are being rolled out."""
+        rolling = list(sources)
         with self._changed:
-            self._schedule.prefer(sources)
+            self._schedule.prefer(rolling)
+            self._recent.extend(rolling, self._clock.boot())
 
     def forget(self, sources: Iterable[Source]) -> None:
         """Drop the answers for some paths, and read them at once."""
@@ -244,6 +276,9 @@ class VaultWatcher:
         for number in range(self._threads):
             late = number * STAND_IN
             threading.Thread(target=self._watch, args=(over, late), daemon=True).start()
+        if path := self._settings.vault.trigger:
+            reader = trigger.TriggerReader(path, self._settings.vault.namespace)
+            threading.Thread(target=self._watch_trigger, args=(over, reader), daemon=True).start()
         try:
             yield
         finally:
@@ -290,12 +325,66 @@ class VaultWatcher:
                 if self._answers.release(now):
                     self._ring()
                 self._try_together(now)
+                self._heed_quota(now)
                 due = self._schedule.due() + late if self._active else threading.TIMEOUT_MAX
                 if due <= now and (unit := self._schedule.take(now)):
+                    self._throttle.sent(now)
+                    if gap := self._throttle.gap(now):
+                        self._schedule.rest(now + gap)
                     return unit
                 due = min(due, self._answers.release_at)
                 self._changed.wait(min(due - now, threading.TIMEOUT_MAX))
         return None
+
+    def _heed_quota(self, now: float) -> None:
+        """Slow down if any request of this bridge was answered with 429."""
+        if self._throttle.refused(self._rate_limited(), now):
+            self._schedule.rest(now + throttle.PAUSE)
+            message = f"each path is read every {self.period:.0f}s for now"
+            self._log.warning(Event.VAULT_THROTTLED, message=message)
+
+    def _watch_trigger(self, over: threading.Event, reader: trigger.TriggerReader) -> None:
+        vault, pause, reported = self._beside(), 0.0, ""
+        while not over.wait(pause):
+            with self._changed:
+                self._changed.wait_for(lambda: self._active or over.is_set())
+            if over.is_set():
+                break
+            pause = min(max(2 * pause, trigger.PERIOD), TRIGGER_RETRY)
+            try:
+                if writes := reader.poll(vault):
+                    self._fire(writes)
+            except Cancelled:
+                break
+            except VaultError as error:
+                if isinstance(error, VaultUnreachable):
+                    pause = max(pause, error.retry_after)
+                if str(error) != reported and not self._answers.down:
+                    reported = str(error)
+                    self._log.warning(Event.TRIGGER_UNREADABLE, message=reported)
+            except Exception as error:  # noqa: BLE001 - it goes on watching whatever happens
+                self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
+            else:
+                pause, reported = max(trigger.PERIOD, self._throttle.gap(self._clock.boot())), ""
+        vault.disconnect()
+
+    def _fire(self, writes: trigger.Writes) -> None:
+        """Read at once what the trigger asks for, the paths that it names first."""
+        named = trigger.named(writes.names, self._sources)
+        with self._changed:
+            now = self._clock.boot()
+            asked = self._sources if writes.everything else named
+            self._schedule.want(asked, now, first=False)
+            self._schedule.want(named, now)
+            self._schedule.hurry(now)
+            self._named.update(named)
+            self._lookups_asked |= any(source.leased for source in asked)
+            self._triggered = writes.created
+            self._changed.notify_all()
+        self._log.info(
+            Event.TRIGGERED, message=f"reading {len(asked)} of {len(self._sources)} paths"
+        )
+        self._ring()
 
     def _ask(self, vault: Vault, unit: Unit) -> None:
         """Read one unit. After an error, it is read again in the next period."""
@@ -312,7 +401,7 @@ class VaultWatcher:
             raise
         with self._changed:
             now = self._clock.boot()
-            news = self._answers.note(seen, started, now, up=up)
+            news = self._note(unit, seen, started, up=up)
             if started >= self._fresh_from:
                 self._stale.difference_update(unit)
             if self._answers.down:
@@ -323,10 +412,42 @@ class VaultWatcher:
                     self._schedule.rest(now + self._answers.retry_after)
                 outdated = [s for s in unit if self._answers.is_outdated(s, started)]
                 self._schedule.want(outdated, now)
+                self._read_sooner(unit, seen, started)
             wakes = news or self._tells_first(now)
             self._answered.notify_all()
         if wakes:
             self._ring()
+
+    def _note(self, unit: Unit, seen: Seen, started: float, *, up: bool) -> bool:
+        """Store an answer; return whether there is news."""
+        now, auto = self._clock.boot(), self._settings.poll_interval is None
+        changed = [s for s in self._answers.changed(seen) if not isinstance(seen[s], PathList)]
+        held_back = self._answers.held_back if changed else 0
+        news = self._answers.note(seen, started, now, up=up)
+        if changed and auto:
+            self._recent.add(changed, now)
+            if held_back <= 1 < self._answers.held_back:
+                # A restore or a new policy? See all of it before the hold-back is over.
+                self._schedule.want(self._sources, now, first=False)
+                self._changed.notify_all()
+        if not self._named.isdisjoint(unit):
+            self._named.difference_update(unit)
+            news |= self._answers.release(inf)
+        return news
+
+    def _read_sooner(self, unit: Unit, seen: Seen, started: float) -> None:
+        """Bring a unit's next read forward if it has just failed or changed, or is urgent."""
+        first = unit.sources[0]
+        if any(map(is_away, seen.values())):
+            period = None if first in self._failing else RETRY
+            self._failing.add(first)
+        else:
+            self._failing.discard(first)
+            urgent = first.is_renewed_by_vault
+            period = self._pace.urgent if urgent else self._recent.period(unit, started)
+        if period is not None and period < self._pace.period:
+            self._schedule.want(unit, started + period, first=False)
+            self._changed.notify_all()
 
     def _pause_after(self, seen: Seen) -> float:
         """Return the seconds until a unit may be read again, depending on its requests."""
@@ -359,10 +480,10 @@ class VaultWatcher:
 
     def _lay_out(self, now: float) -> None:
         units = self._units.at(now)
-        requests = with_lists(len(units), self._listing)
-        period = watch_period(self._interval, requests, self._max_rps)
-        self._schedule.lay_out(units, period)
-        self._answers.hold_back = _hold_back(period)
+        load = Load.of(units, lists=self._listing, lookups=self._lookups)
+        self._pace = pace = pace_of(load, self._settings)
+        self._schedule.lay_out(units, pace.period, pace.brisk)
+        self._answers.hold_back = _hold_back(pace.brisk)
 
     def _tells_first(self, now: float) -> bool:
         """Return whether to wake the loop for a path that was read for the first time."""

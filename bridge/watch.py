@@ -14,7 +14,7 @@ from bridge.cadence import SECOND_LOOK
 from bridge.clock import Clock
 from bridge.config import Configuration
 from bridge.decide.resolve import Asked, resolve
-from bridge.lease_lookups import Lookups
+from bridge.lease_lookups import REQUESTS, Lookups
 from bridge.model.actions import MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.leased import GenerationView
 from bridge.model.memory import Outcome
@@ -23,16 +23,13 @@ from bridge.model.reasons import State
 from bridge.model.source import Source
 from bridge.model.vault_view import VaultView
 from bridge.model.world import World
+from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUPS
 from bridge.vault_watcher import VaultWatcher
 from bridge.verifier import Verifier
 from bridge.watch_swarm import SwarmWatch
 from bridge.wiring import Wiring
 
-LOOKUPS = 0.25
-"""Part of the requests that ``max_rps`` allows which look-ups of leases may use."""
-
-LOOKUP_PERIOD = 10.0
-"""Seconds between two rounds of look-ups, unless ``poll.interval`` is set."""
+__all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Watch"]
 
 
 class Watch:
@@ -65,7 +62,7 @@ class Watch:
         )
         self._verifier = Verifier()
         self._lookups = Lookups(self._vault, self._desired.instance)
-        self._interval, self._max_rps = settings.poll_interval, settings.vault.max_rps
+        self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
         self._generations: Mapping[str, GenerationView] = {}
 
@@ -126,9 +123,8 @@ class Watch:
         swarm = self.swarm.look()
         view, asked = self._follow(World(view, swarm))
         now = self._clock()
-        if now >= self._lookups_due:
-            # The period follows what was learnt of folders.
-            pause = max(self._watcher.period, self._interval or LOOKUP_PERIOD)
+        if self._watcher.take_lookups_asked() or now >= self._lookups_due:
+            pause = self._watcher.lookup_period(REQUESTS * len(self._generations))
             self._lookups.age(self._max_rps * pause * LOOKUPS)
             self._lookups_due = now + pause
         self._lookups.look(swarm, view, self._clock, self._keep_lead)

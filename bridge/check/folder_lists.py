@@ -4,16 +4,30 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 
+from rich.filesize import decimal
+
+from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
+from bridge.lease_lookups import REQUESTS
+from bridge.model.desired import Desired
 from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.settings import Settings
+from bridge.model.settings import Settings, Trigger
 from bridge.model.source import Source
-from bridge.model.vault_view import Unreadable, VaultView
+from bridge.model.vault_view import PathList, Unreadable, VaultView
+from bridge.observe.vault import trigger
+from bridge.observe.vault.pace import Load, pace_of
+from bridge.servers.vault import Vault
 from bridge.sources.folder import Apart, Unit
 from bridge.sources.kinds import kind_of
+from bridge.sources.kv.source import KvPath
 from bridge.sources.units import Units
-from bridge.vault_schedule import watch_period
+
+AUDIT_BYTES = (4_000, 9_500)
+"""What one request adds to Vault's audit log: for a path with one version, and with ten."""
+
+_DAY = 86400
 
 
 def check_folders(looked: Units, view: VaultView) -> Iterator[Finding]:
@@ -35,26 +49,75 @@ def _is_unreadable(view: VaultView, source: Source) -> bool:
     return isinstance(view.paths[source], Unreadable)
 
 
-def check_period(paths: int, requests: int, settings: Settings) -> Iterator[Finding]:
+def check_polling(
+    vault: Vault, looked: Units, view: VaultView, desired: Desired, settings: Settings
+) -> Iterator[Finding]:
+    """Report the load that a bridge at rest puts on Vault, and whether it can read its trigger.
+
+    All paths of trees are counted, although only those that services need are read.
+    """
+    sources, lists = dict.fromkeys(desired.sources), 0
+    for tree in desired.trees:
+        if isinstance(listed := view.at(tree.place), PathList):
+            lists += listed.requests - 1
+            sources |= {tree.place.below(path): None for path in listed.paths if tree.has(path)}
+    in_trees = len(sources) - len(desired.sources)
+    leases = sum(
+        bool(s.content.lease or (s.leased and s.source.has_lease)) for s in desired.secrets
+    )
+    load = Load.of(looked.at(view.as_of), lists=lists, lookups=REQUESTS * leases)
+    load = replace(load, units=load.units + in_trees)
+    for finding in check_period(len(sources), load.units, settings, load):
+        bound = "; less if paths of trees are unused, or read by folder" if in_trees else ""
+        yield replace(finding, message=finding.message + bound)
+    if settings.vault.trigger:
+        yield _check_trigger(vault, settings.vault.trigger)
+
+
+def _check_trigger(vault: Vault, at: Trigger) -> Finding:
+    path = KvPath(vault.namespace, at.mount, at.path)
+    try:
+        trigger.TriggerReader(at, vault.namespace).poll(vault)
+        problem = vault.kv.unversioned(path)
+    except VaultRefused as error:
+        problem = error
+    except VaultError as error:
+        return Finding(Level.ERROR, "poll.trigger", str(error), Exit.UNREACHABLE)
+    if problem:
+        return Finding(Level.ERROR, "poll.trigger", str(problem), Exit.HELD)
+    return Finding(Level.OK, "poll.trigger", f"{path} is read every second")
+
+
+def _daily(rps: float) -> str:
+    least, most = (decimal(round(rps * _DAY * size)) for size in AUDIT_BYTES)
+    return f"at rest {rps * _DAY:,.0f} requests and about {least} to {most} of audit log a day"
+
+
+def check_period(
+    paths: int, requests: int, settings: Settings, load: Load | None = None
+) -> Iterator[Finding]:
     """Report how often each path of Vault is asked for, and whether that is what is configured.
 
     Args:
         requests: As many as tell of all paths.
+        load: The same in detail, with leases and lists.
     """
     if not paths:
         return
     wanted, most = settings.poll_interval, settings.vault.max_rps
-    period = watch_period(wanted, requests, most)
+    pace = pace_of(load or Load(requests), settings)
+    period = pace.period
+    daily = _daily(pace.rps + (1 / trigger.PERIOD if settings.vault.trigger else 0))
     together = f", in {requests} request{'s' * (requests != 1)}" if requests != paths else ""
     every = duration_text(round(period, 1))
     each = "the one path" if paths == 1 else f"each of {paths} paths"
     message = f"{each} of Vault is asked for every {every}{together}"
     if wanted is None or period <= wanted:
-        yield Finding(Level.OK, "poll.interval", message)
+        yield Finding(Level.OK, "poll.interval", f"{message}; {daily}")
         return
     allowed = f"`vault.max_rps: {most:g}` allows no more"
     message += f", and not every {duration_text(wanted)}: {allowed}; raise it, or the interval"
-    yield Finding(Level.WARNING, "poll.interval", message)
+    yield Finding(Level.WARNING, "poll.interval", f"{message}; {daily}")
 
 
 def _together(mount: str, units: list[Unit]) -> Finding:

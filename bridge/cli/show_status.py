@@ -62,6 +62,7 @@ def status(
     If a bridge leads, the command needs only the swarm, except for leased credentials: it asks the
     bridge that runs here, or else Vault, when their leases end. Without `--vault` it does not ask
     Vault if that would take more than 2 s at `vault.max_rps`, and with `--watch` it never does.
+    Within the same limits, with `poll.interval: auto`, a bridge that runs here reads Vault first.
     """
     if watch and (options.as_json or ask_vault):
         raise click.UsageError(
@@ -243,12 +244,14 @@ def _shown(
     from bridge.beside import plan_beside
 
     leases = _has_leases(configuration.desired)
-    if inferred and not (ask_vault or leases):
+    # With `auto`, the swarm may learn of a write to Vault only half a minute later.
+    lags = configuration.settings.poll_interval is None and not slow
+    if inferred and not (ask_vault or leases or lags):
         return _Shown(inferred)
-    beside = None if ask_vault else plan_beside(configuration, asking(configuration))
+    beside = None if ask_vault else plan_beside(configuration, asking(configuration), fresh=lags)
     if beside:
         return _Shown(*beside[1:])
-    if inferred and slow and not ask_vault:
+    if inferred and (slow or not leases) and not ask_vault:
         return _Shown(inferred)
     planned, ends = _with_vault(configuration, None if ask_vault else inferred)
     return _Shown(planned, asked=planned is not inferred, ends=ends)

@@ -146,6 +146,8 @@ class VaultView:
         unusable: Where Vault was not asked: why its version of a secret cannot be used, by the
             secret's name, as far as that bridge has told it. Another secret of the path may well
             have it.
+        triggered: ``created_time`` of the newest version of ``poll.trigger`` that was seen. The
+            paths that it names may not have been read yet.
     """
 
     as_of: float
@@ -156,6 +158,7 @@ class VaultView:
     asked: Mapping[Source, float] = field(default_factory=dict)
     unmet: Seen = field(default_factory=dict)
     unusable: Seen = field(default_factory=dict)
+    triggered: str = ""
 
     def at(self, source: Source) -> Document | Unreadable:
         """Return what is known of a path or role; ``NOT_YET`` where it was never asked for."""

@@ -80,8 +80,8 @@ def test_of_folders_with_paths_that_cannot_be_read_nothing_is_told(vault: FakeVa
 @pytest.mark.parametrize(
     ("interval", "requests", "level", "words"),
     [
-        (None, 9, Level.OK, "each of 9 paths of Vault is asked for every 1.8s"),
-        (None, 4, Level.OK, "each of 9 paths of Vault is asked for every 1s, in 4 requests"),
+        (None, 9, Level.OK, "each of 9 paths of Vault is asked for every 4.5s"),
+        (None, 4, Level.OK, "each of 9 paths of Vault is asked for every 2s, in 4 requests"),
         (1.0, 4, Level.OK, "every 1s, in 4 requests"),
         (1.0, 9, Level.WARNING, "every 1.2s, and not every 1s: `vault.max_rps: 10` allows no more"),
     ],

@@ -1,0 +1,1 @@
+"""Reads the servers, for the World that a cycle decides on."""

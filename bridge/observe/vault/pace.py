@@ -1,0 +1,124 @@
+"""How often Vault is polled. Pure: times are seconds of any one clock.
+
+Vault writes each request to its audit log, so ``poll.interval: auto`` aims at ``QUIET_RPS`` for all
+that a bridge at rest reads, but reads each path at least every ``LONGEST_PERIOD``. Logins fail from
+the moment a lease is revoked or a single static role is rotated, so these come first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from bridge.model.settings import Settings
+from bridge.model.source import Source
+from bridge.sources.folder import Unit
+from bridge.sources.static.source import StaticRoles
+from bridge.vault_schedule import (
+    LONGEST_PERIOD,
+    SHORTEST_PERIOD,
+    list_pause,
+    watch_period,
+    with_lists,
+)
+
+QUIET_RPS = 2.0
+
+URGENT_RPS = 1.0
+"""The part of ``QUIET_RPS`` that lease look-ups may claim, and likewise single static roles."""
+
+LOOKUPS = 0.25
+"""Part of the requests that ``max_rps`` allows which look-ups of leases may use."""
+
+LOOKUP_PERIOD = 10.0
+"""Fewest seconds between two rounds of lease look-ups, unless ``poll.interval`` is set."""
+
+RECENT = 60.0
+"""Seconds after a change, or after its rollout, during which a path is read more often."""
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """The requests that it takes to read everything once.
+
+    Attributes:
+        units: One for each path, role, tree, or folder that is read whole.
+        urgent: Those of the units that are single static roles.
+        pairs: A second one for each pair of static roles.
+        lists: One for each subfolder of a tree.
+        lookups: For leases and their custody tokens.
+    """
+
+    units: int
+    urgent: int = 0
+    pairs: int = 0
+    lists: int = 0
+    lookups: int = 0
+
+    @classmethod
+    def of(cls, units: Sequence[Unit], *, lists: int = 0, lookups: int = 0) -> Load:
+        """Count the requests for these units."""
+        sources = [unit.sources[0] for unit in units]
+        urgent = sum(source.is_renewed_by_vault for source in sources)
+        pairs = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
+        return cls(len(units), urgent, pairs, lists, lookups)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Pace:
+    """Seconds between two reads of the same thing at rest, for each part of a ``Load``.
+
+    Attributes:
+        period: For all that is not named otherwise.
+        brisk: The period without regard for the audit log; retries and hold-backs scale with it.
+        rps: The requests a second that this comes to.
+    """
+
+    period: float
+    brisk: float
+    urgent: float
+    lookups: float
+    rps: float
+
+
+def pace_of(load: Load, settings: Settings) -> Pace:
+    """Return the pace that ``poll.interval`` and ``vault.max_rps`` give a load."""
+    interval, max_rps = settings.poll_interval, settings.vault.max_rps
+    brisk = watch_period(interval, with_lists(load.units, load.lists), max_rps)
+    period = urgent = lookups = brisk
+    plain = load.units - load.urgent + load.pairs
+    if interval is None:
+        total = plain + load.urgent + load.lists + load.lookups
+        even = max(brisk, min(total / QUIET_RPS, LONGEST_PERIOD))
+        share = min(URGENT_RPS, max_rps * LOOKUPS)
+        urgent = max(SHORTEST_PERIOD, min(load.urgent / share, even))
+        lookups = max(LOOKUP_PERIOD, min(load.lookups / share, even))
+        left = QUIET_RPS - load.urgent / urgent - load.lookups / lookups
+        others = (plain + load.lists) / left if left > 0 else LONGEST_PERIOD
+        period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
+    lists = max(period, list_pause(load.lists, load.units, period, max_rps))
+    rps = plain / period + load.urgent / urgent + load.lists / lists
+    rps += min(load.lookups / lookups, max_rps * LOOKUPS)
+    return Pace(period=period, brisk=brisk, urgent=urgent, lookups=lookups, rps=rps)
+
+
+class RecentChanges:
+    """The paths that changed lately, where a correction is likely. They share ``QUIET_RPS``."""
+
+    def __init__(self) -> None:
+        self._until: dict[Source, float] = {}
+
+    def add(self, sources: Iterable[Source], now: float) -> None:
+        """Note that these have changed."""
+        self._until.update(dict.fromkeys(sources, now + RECENT))
+
+    def extend(self, rolling: Iterable[Source], now: float) -> None:
+        """Keep changes recent while they are rolled out."""
+        self.add((source for source in rolling if source in self._until), now)
+
+    def period(self, unit: Unit, now: float) -> float | None:
+        """Return the seconds until a unit's next read; None if it has no recent change."""
+        if self._until.keys().isdisjoint(unit):
+            return None
+        self._until = {source: end for source, end in self._until.items() if now < end}
+        return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)

@@ -1,0 +1,115 @@
+"""Reads ``poll.trigger``: a KV v2 path whose field ``paths`` names what to read at once.
+
+It only brings reads forward, so whatever is lost or not understood stands for all paths. Its
+content is never logged, since somebody may write a secret there by mistake.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from bridge.errors import NOT_UNDERSTOOD, VaultRefused, VaultUnreachable
+from bridge.model.reasons import Reason
+from bridge.model.settings import Trigger
+from bridge.model.source import Prefix, Source
+from bridge.servers.vault import Vault
+from bridge.sources.kv.source import KvPath
+
+PERIOD = 1.0
+"""Seconds between two reads."""
+
+MOST_VERSIONS = 10
+"""Most versions that one poll reads, which is as many as Vault keeps by default."""
+
+
+@dataclass(frozen=True, slots=True)
+class Writes:
+    """What was written to the trigger since the previous poll.
+
+    Attributes:
+        created: Vault's ``created_time`` of the newest version.
+        names: Paths and folders, each with its mount.
+        everything: Whether all other paths are to be read too.
+    """
+
+    created: str
+    names: frozenset[str]
+    everything: bool
+
+
+class TriggerReader:
+    """Follows the versions of the trigger, with one request for each poll at rest."""
+
+    def __init__(self, trigger: Trigger, namespace: str) -> None:
+        self._path = KvPath(namespace, trigger.mount, trigger.path)
+        self._version, self._created = 0, ""
+
+    def poll(self, vault: Vault) -> Writes | None:
+        """Return the new writes, if any. Raises ``VaultError``; the next poll then returns them."""
+        path = self._path
+        try:
+            newest = vault.read(path, f"{path.mount}/data/{path.path}", patient=False)
+            metadata = newest["metadata"]
+            version, created = int(metadata["version"]), str(metadata["created_time"])
+        except VaultRefused as error:
+            if error.reason != Reason.PATH_MISSING:
+                raise
+            self._version = 0
+            return None
+        except NOT_UNDERSTOOD:
+            raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
+        if (version, created) == (self._version, self._created):
+            return None
+        written = [_names(newest)]
+        complete = 0 < version - self._version <= MOST_VERSIONS
+        if complete:
+            written += (self._missed(vault, n) for n in range(self._version + 1, version))
+        self._version, self._created = version, created
+        return Writes(created, frozenset().union(*written), not (complete and all(written)))
+
+    def _missed(self, vault: Vault, version: int) -> set[str]:
+        try:
+            return _names(vault.kv.read_version(self._path, version))
+        except VaultRefused:
+            return set()
+
+
+def _names(version: Mapping[str, Any]) -> set[str]:
+    data = version.get("data")
+    paths = data.get("paths") if isinstance(data, dict) else None
+    if isinstance(paths, str):
+        # `vault kv put` stores a JSON list as text. The whole text may be one path with spaces.
+        words = re.findall(r"""[^\s,"'\[\]]+""", paths)
+        paths = words and [paths, *words]
+    if not isinstance(paths, list) or not all(isinstance(path, str) for path in paths):
+        return set()
+    return {path.strip().strip("/") for path in paths} - {""}
+
+
+def named(names: Collection[str], sources: Collection[Source]) -> list[Source]:
+    """Return the sources that are named, or lie in a named folder.
+
+    A tree is included if a name in it is not among the sources, since that path may be new. Other
+    unknown names are ignored: instances may share a trigger.
+    """
+    found: list[Source] = []
+    for mount in {source.mount for source in sources}:
+        here = [source for source in sources if source.mount == mount]
+        places = {name[len(mount) + 1 :] for name in names if f"{name}/".startswith(f"{mount}/")}
+        places |= {re.sub(r"^(meta)?data/", "", place) for place in places}
+        unknown = places.difference(source.place for source in here)
+        found += (source for source in here if _is_named(source, places, unknown))
+    return found
+
+
+def _is_named(source: Source, places: set[str], unknown: set[str]) -> bool:
+    parts = source.place.split("/")
+    if any("/".join(parts[:length]) in places for length in range(len(parts) + 1)):
+        return True
+    if isinstance(source, Prefix):
+        return any(place.startswith(source.place) for place in unknown)
+    # A role has several paths: creds/, roles/, static-creds/, rotate-role/.
+    return source.leased and any(source.holds_role(place.rpartition("/")[2]) for place in places)
