@@ -16,7 +16,7 @@ from bridge.errors import BridgeError
 
 NAMED = {"rollback", "retry", "rotate", "resync", "approve", "forget"}
 _ANY = click.Context(cli), cli.params[0]
-WITHOUT_CONFIGURATION = {"init", "config convert", "config schema", "completion"}
+WITHOUT_CONFIGURATION = {"init", "config convert", "config schema", "completion", "wait"}
 """They read none."""
 COMMANDS = [
     [*name.split(), *(["db"] if name in NAMED else [])]
