@@ -19,7 +19,7 @@ _CONFIG = """\
 vault: {{address: "{address}", auth: {{method: token, token_file: token}}}}
 rollout: {{bake: 1s}}
 secrets:
-  shop_db:
+  db_password:
     kv: {{mount: secret, path: shop/db, field: password}}
     max_age: 90d
     services: {{shop_api: {{target: db_password, mode: "0444"}}}}
