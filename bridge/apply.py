@@ -13,6 +13,7 @@ from bridge.errors import (
     BridgeError,
     Cancelled,
     ContentRefused,
+    DatabaseUnreachable,
     LoginRefused,
     NameTaken,
     NotFound,
@@ -309,6 +310,8 @@ def _reason(error: BridgeError) -> Reason:
     match error:
         case VaultRefused():
             return Reason(error.reason)
+        case DatabaseUnreachable():
+            return Reason.DATABASE_UNREACHABLE
         case VaultUnreachable():
             return Reason.VAULT_UNREACHABLE
         case LoginRefused():

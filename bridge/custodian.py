@@ -12,7 +12,7 @@ leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
@@ -30,6 +30,7 @@ from bridge.model.identity import ONE_LIFE, Identity
 from bridge.model.labels import RETIRING, Origin, labels_of, origin_of
 from bridge.model.leased import Leased, custody_meta, user_label
 from bridge.model.memory import Outcome, Result
+from bridge.model.reasons import Reason
 from bridge.model.set_aside import By, SetAside, aside_label
 from bridge.model.source import Source
 from bridge.model.swarm_view import SwarmView
@@ -37,7 +38,7 @@ from bridge.model.timestamps import instant, timestamp
 from bridge.servers.database_login import log_in
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.sources.kind import NewCredential, Prepared
+from bridge.sources.kind import NewCredential
 from bridge.sources.kinds import kind_of
 
 _Write = Callable[[], object]
@@ -65,6 +66,11 @@ def _failed_before_use(action: MintGeneration, made: NewCredential) -> dict[str,
             return {}
         raise
     return {aside_label(): SetAside(By.FAILURE, made.created, why).write()} if why else {}
+
+
+def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
+    """Return the lease ids and accessors of generations."""
+    return frozenset(h for each in generations if each for h in (each.lease, each.accessor) if h)
 
 
 class Custodian:
@@ -102,7 +108,8 @@ class Custodian:
         The same happens if the answer to the creation is lost, unless the next look finds the
         Docker secret.
         """
-        own = self._look().mirrors_of(self._instance, action.secret)
+        view = self._look()
+        own = view.mirrors_of(self._instance, action.secret)
         if any(mirror.identity.version >= action.version for mirror in own):
             return Outcome(action, Result.MOVED, "there is a newer generation already")
         # A role that is alone is rotated under its own services, which follow, and under no others.
@@ -117,12 +124,19 @@ class Custodian:
             return Outcome(action, Result.MOVED, prepared)
         if prepared.lasting and not self._fence():
             return Outcome(action, Result.MOVED, _NOT_SURE)
+        self._vault.leases.held = held = _handles(m.leased for m in view.mirrors)
         with self._whole():
-            return self._make(action, prepared)
+            return self._accept(action, held, prepared.make())
 
-    def _make(self, action: MintGeneration, prepared: Prepared) -> Outcome:
-        """Have Vault create the credential, and commit it; end it if that fails."""
-        made = prepared.make()
+    def _accept(self, action: MintGeneration, held: frozenset[str], made: NewCredential) -> Outcome:
+        """Commit a credential; revoke it if that fails, unless a generation already has it."""
+        if held & _handles([Leased.read(made.labels)]):
+            raise VaultRefused(
+                Reason.VAULT_REFUSED,
+                f"the new credential of {action.source} has the lease or the custody token of an"
+                " existing generation, so nothing was rotated",
+                hint="a cache before Vault repeats its answers: turn it off, or bypass it",
+            )
         try:
             outcome = self._commit(action, made)
         except (AnswerLost, Cancelled):

@@ -8,6 +8,8 @@
     ├── ContentRefused          a Vault value cannot become the content of a Docker secret
     ├── VaultError
     │   ├── VaultUnreachable    no answer, sealed, overloaded: try again later
+    │   │   ├── NotVault        a proxy or load balancer refused the request in Vault's place
+    │   │   └── DatabaseUnreachable   Vault answers, and its database does not
     │   ├── LoginRefused        Vault does not accept our credential
     │   └── VaultRefused        Vault answered, and the answer concerns this one path
     ├── NotDelivered            a notification did not arrive, or may not be sent
@@ -165,6 +167,14 @@ class VaultUnreachable(VaultError):
         self.hung = hung
         self.retry_after = retry_after
         self.status = status
+
+
+class NotVault(VaultUnreachable):
+    """A server before Vault refused the request, for a moment or because it blocks this path."""
+
+
+class DatabaseUnreachable(VaultUnreachable):
+    """Vault answers, but its database is down, busy or too slow."""
 
 
 class LoginRefused(VaultError):

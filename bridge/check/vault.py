@@ -8,7 +8,7 @@ from pathlib import Path
 from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_period
 from bridge.check.lease_roles import check_leases
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import Exit, NotVault, VaultError, VaultRefused
 from bridge.model.desired import Desired
 from bridge.model.findings import Finding, Level, to_grant
 from bridge.model.reasons import Reason
@@ -22,6 +22,7 @@ from bridge.report.origin import CREDENTIAL_SOON
 from bridge.report.policy import LOOKUP_SELF, needed_lease_rules, own_rules, rules_for
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.servers.vault.http import FORCED_TOKEN
 from bridge.sources.kind import keys_of
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import Units
@@ -45,11 +46,11 @@ def check_vault(
         yield Finding(Level.ERROR, "vault.ca_file", message, Exit.UNREACHABLE)
         return None
     try:
-        health = vault.health()
-        if health.get("sealed"):
-            yield Finding(Level.ERROR, "vault", f"{address} is sealed: unseal it", Exit.UNREACHABLE)
+        if state := _out_of_service(vault):
+            yield Finding(Level.ERROR, "vault", f"{address} {state}", Exit.UNREACHABLE)
             return None
         vault.login()
+        yield from _check_proxy(vault, desired)
     except VaultError as error:
         yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
         return None
@@ -74,6 +75,25 @@ def check_vault(
     if needed_lease_rules(desired, settings.vault):
         yield from check_leases(vault, desired, settings.vault)
     return view
+
+
+def _out_of_service(vault: Vault) -> str:
+    try:
+        health = vault.health()
+    except NotVault:
+        return ""  # a gateway may block this path alone
+    if health.get("initialized") is False:
+        return "is not initialized: correct `vault.address`, or initialize it"
+    if health.get("replication_dr_mode") == "secondary":
+        return "is a disaster recovery secondary: set `vault.address` to the primary"
+    return "is sealed: unseal it" if health.get("sealed") else ""
+
+
+def _check_proxy(vault: Vault, desired: Desired) -> Iterator[Finding]:
+    names = [s.name for s in desired.secrets if s.leased and s.source.has_lease]
+    if names and vault.session.http.replaces_tokens():
+        message = f"no credential can be issued for {', '.join(names)}: {FORCED_TOKEN}"
+        yield Finding(Level.ERROR, "vault", message, Exit.HELD)
 
 
 def _check_source(

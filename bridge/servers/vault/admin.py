@@ -5,6 +5,7 @@ The running bridge has no such token, and does not use this module.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -16,7 +17,7 @@ from bridge.clock import boot_clock
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
-from bridge.model.settings import TokenFile, VaultSettings
+from bridge.model.settings import CertLogin, TokenFile, VaultSettings
 from bridge.servers.vault.http import Answer, Http, Json, RateLimit
 
 
@@ -36,8 +37,11 @@ class Admin:
     """
 
     def __init__(self, settings: VaultSettings, token: str) -> None:
-        # No login of the bridge's own: its certificate may not even be there.
-        settings = replace(settings, auth=TokenFile(""))
+        # The listener may require a certificate, but that of the bridge's login may not be here.
+        auth = settings.auth
+        files = (auth.cert_file, auth.key_file) if isinstance(auth, CertLogin) else ("",)
+        if settings.cert_file or not all(os.access(file, os.R_OK) for file in files):
+            settings = replace(settings, auth=TokenFile(""))
         self._http = Http(settings, RateLimit(settings.max_rps, boot_clock))
         self._token = token
 
@@ -87,7 +91,7 @@ class Admin:
 
 def _is_absent(error: Answer, path: str) -> bool:
     if error.status == requests.codes.not_found:
-        return True
+        return "namespace not found" not in error.text
     # Of an auth method that is not enabled: ``400 No auth engine at approle/``.
     return path.startswith("sys/auth/") and error.status == requests.codes.bad_request
 

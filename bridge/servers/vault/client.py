@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
 from bridge.cancellation import Cancellation
 from bridge.clock import boot_clock
-from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.settings import TokenFile, VaultSettings
 from bridge.model.source import Source
@@ -53,6 +54,7 @@ class Vault:
     ) -> None:
         self._settings = settings
         self._limit, self._login = shared or _new_login(settings, clock)
+        self._owns_login = shared is None
         self._http = Http(settings, self._limit)
         self.namespace = settings.namespace
         self._session = Session(self._http, self._login)
@@ -75,9 +77,10 @@ class Vault:
         return self._session
 
     def close(self) -> None:
-        """Close the connections and forget the token."""
+        """Close the connections and revoke the token, if this session logged in for it."""
         self._http.close()
-        self._login.forget()
+        if self._owns_login:
+            self._login.revoke()
 
     def beside(self, cancellation: Cancellation) -> Vault:
         """Return a session for another thread, with its own connections.
@@ -95,6 +98,14 @@ class Vault:
     def heed(self, cancellation: Cancellation) -> None:
         """Use another cancellation for its waits, since the session may outlive its user."""
         self._http.cancellation = cancellation
+
+    def take_rate_limited(self) -> list[str]:
+        """Return the API paths that met a rate limit since the last call, in any session."""
+        places = []
+        with suppress(IndexError):
+            while True:
+                places.append(self._limit.limited.popleft())
+        return places
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
@@ -183,7 +194,7 @@ class Vault:
         """Return Vault's data about the bridge's token; empty if it may not look itself up."""
         try:
             return data_of(self._session.read_once("auth/token/lookup-self"))
-        except Answer:
+        except (Answer, NotVault):
             return {}
 
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:
@@ -193,7 +204,7 @@ class Vault:
             answer = self._http.post("sys/capabilities-self", self._session.token(), body)
         except Answer as error:
             raise VaultRefused(
-                Reason.PERMISSION_DENIED,
+                Reason.PERMISSION_DENIED if error.forbidden else Reason.VAULT_REFUSED,
                 f"Vault does not report the capabilities of the bridge's token ({error.text})",
             ) from None
         data = data_of(answer)

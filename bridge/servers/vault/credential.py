@@ -8,7 +8,7 @@ from typing import assert_never
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.servers.vault.http import Answer, Http, Json
+from bridge.servers.vault.http import FORCED_TOKEN, Answer, Http, Json
 
 Files = tuple[bytes, ...]
 """The contents of a method's files, which identify a credential."""
@@ -145,11 +145,13 @@ class Credential:
             self._unwrapped = content, text
         elif self._unwrapped is None or self._unwrapped[0] != content:
             self._check_wrapping(auth, text)
+            if self._http.replaces_tokens():
+                raise LoginRefused(f"the secret id cannot be unwrapped: {FORCED_TOKEN}")
             try:
                 data = self._http.post("sys/wrapping/unwrap", text, {})["data"]
                 self._unwrapped = content, str(data["secret_id"])
-            except Answer:
-                raise _opened_before(auth) from None
+            except Answer as error:
+                raise _not_unwrapped(auth, error) from None
             except (KeyError, TypeError):
                 raise VaultUnreachable("the unwrapped answer is not understood") from None
 
@@ -158,8 +160,8 @@ class Credential:
         try:
             data = self._http.post("sys/wrapping/lookup", "", {"token": token})["data"]
             path = str(data["creation_path"])
-        except Answer:
-            raise _opened_before(auth) from None
+        except Answer as error:
+            raise _not_unwrapped(auth, error) from None
         except (KeyError, TypeError):
             raise VaultUnreachable("Vault's answer is not understood") from None
         if not re.fullmatch(rf"auth/{re.escape(auth.mount)}/role/[^/]+/secret-id", path):
@@ -169,7 +171,9 @@ class Credential:
             )
 
 
-def _opened_before(auth: AppRole) -> LoginRefused:
+def _not_unwrapped(auth: AppRole, error: Answer) -> LoginRefused:
+    if "wrapping token is not valid" not in error.text:
+        return LoginRefused(f"Vault does not unwrap {auth.secret_id_file} ({error.text})")
     return LoginRefused(
         f"the wrapped secret id in {auth.secret_id_file} was opened before, or has ended",
         hint="a wrapped one serves a single start of the bridge; if this is the first, somebody"

@@ -145,8 +145,7 @@ def _meaning(error: Answer) -> Apart | None:
     2. An engine without such a list answers with a body that has ``data`` (null) and a warning.
        Others do not know the operation.
     3. Nothing is there: a 404 with an empty list of errors.
-    4. The answer comes from a proxy, or the mount or namespace does not exist. Reads of the paths
-       themselves show more.
+    4. The mount or namespace does not exist. Reads of the paths themselves show more.
     """
     if error.forbidden:
         return Apart.NOT_GRANTED  # 1

@@ -1,27 +1,41 @@
-"""One connection to Vault, and the meaning of its answers. Only this module imports hvac.
+"""One connection to Vault. Only this module imports hvac.
 
-It uses nothing from the environment: no ``$VAULT_TOKEN``, no ``~/.vault-token``, no proxy, no
-``~/.netrc``. It follows no redirect, since that would send the token along.
+It uses nothing from the environment, and follows no redirect, which would send the token along.
+
+The cache of `vault proxy` and `vault agent` answers a repeated request with the same token or
+credential, and renews on its own whatever it has seen issued or renewed. So:
+
+1. Each request is unique, and an answer from a cache is refused.
+2. A new token is evicted from the cache, which then ignores that token's leases too.
+3. The answer to a renewal is wrapped. Otherwise the proxy would undo the shortening of a lease.
 """
 
 from __future__ import annotations
 
+import os
 import re
 import threading
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from http import HTTPStatus
 from typing import Any, cast
 
-import hvac
 import requests
-from hvac.adapters import JSONAdapter
+from hvac.adapters import RawAdapter
 
 from bridge.cancellation import Cancellation
-from bridge.errors import Cancelled, VaultUnreachable
-from bridge.model.settings import CertLogin, VaultSettings
+from bridge.errors import Cancelled, NotVault, VaultUnreachable
+from bridge.model.settings import VaultSettings
+from bridge.servers.vault.answers import Answer, Json, outage, without_statement
+from bridge.servers.vault.transport import base_url, connection_error, open_session
 from bridge.tally import VAULT, Ending
 
+__all__ = ["Answer", "Http", "Json", "RateLimit", "without_statement"]
+
 TIMEOUT = (3.0, 10.0)
-"""Seconds to connect and to wait for an answer."""
+"""Seconds to connect and to wait for the answer to a read."""
 
 LONGEST_IDLE = 60.0
 """Seconds without a request after which a connection is not used again.
@@ -30,100 +44,40 @@ A firewall or balancer forgets an idle connection after some minutes, often with
 request on it would get no answer, as the first one of a rotation after a quiet week.
 """
 
-MOST_PATIENCE = 60.0
-"""Most seconds that ``Retry-After`` may ask for."""
+INDEX_LIFE = 30.0
+"""Seconds for which a write's ``X-Vault-Index`` is sent; a restored cluster may never reach it."""
 
-Json = dict[str, Any]
+CATCH_UP = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
+"""Pauses in seconds while a standby catches up."""
 
-_QUOTED = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
-"""The part of a statement that a database quotes if it does not understand it, often to its end."""
+LOOKUP_SELF = "auth/token/lookup-self"
 
-
-def without_statement(text: str) -> str:
-    """Return a database's answer without the quoted statement, which contains the password."""
-    return _QUOTED.sub(r"\1...", text)
-
-
-class Answer(Exception):
-    """An answer that is not a success, with its status and headers, which hvac drops.
-
-    Attributes:
-        errors: Vault's own messages.
-        body: None if the answer is not Vault's: no JSON object.
-        retry_after: Seconds that the server asks to wait; 0 if it does not.
-        location: Target of a redirect.
-    """
-
-    def __init__(self, answer: requests.Response, body: Any) -> None:
-        super().__init__(str(answer.status_code))
-        self.status = answer.status_code
-        self.body: Json | None = body if isinstance(body, dict) else None
-        self.errors = tuple(str(error) for error in (self.body or {}).get("errors") or ())
-        self.retry_after = _seconds(answer.headers.get("Retry-After", ""))
-        self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
-
-    @property
-    def text(self) -> str:
-        """Vault's own messages, on one line, without any part of a statement."""
-        words = "; ".join(without_statement(" ".join(error.split())) for error in self.errors)
-        return f"{self.status} {words}".strip()
-
-    @property
-    def forbidden(self) -> bool:
-        """Whether Vault denied the request, because of a dead token or of a missing policy."""
-        return bool(self.status == requests.codes.forbidden)
-
-    @property
-    def passes(self) -> bool:
-        """Whether it may change in a moment, and says nothing about the request itself."""
-        if any(_UPGRADING in error for error in self.errors):
-            return True
-        return self.status in _PASSING or self.status >= requests.codes.server_error
-
-
-_PASSING = frozenset(
-    (
-        requests.codes.moved_permanently,
-        requests.codes.found,
-        requests.codes.temporary_redirect,
-        requests.codes.permanent_redirect,
-        requests.codes.request_timeout,
-        requests.codes.precondition_failed,  # a standby that has not caught up
-        requests.codes.too_many,
-        472,  # a standby for disaster recovery
-        473,  # a performance standby
-    )
+FORCED_TOKEN = (
+    "the proxy or agent replaces every token with its own; set"  # noqa: S105 - a message
+    ' `use_auto_auth_token = true` there instead of "force"'
 )
 
-_UPGRADING = "unavailable for a brief period"
-"""Part of a 400 from a KV engine on a node that has just become active."""
-
-_EVERYWHERE = _PASSING | {requests.codes.unavailable}
-"""Status codes that concern the whole of Vault: overloaded, a standby, sealed."""
-
-
-def _object_of(answer: requests.Response) -> Json:
-    """Return the JSON object of an answer. Raises ``ValueError`` if it has none."""
-    found = answer.json()
-    if not isinstance(found, dict):
-        raise ValueError("no object")  # noqa: TRY004 - as what is no JSON at all
-    return found
-
-
-def _seconds(text: str) -> float:
-    return min(float(text), MOST_PATIENCE) if text.isdigit() else 0.0
+_NEW_TOKEN = re.compile(r"auth/(token/create/.+|.+/login)")
+_RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-accessor")
+_DATABASE = re.compile(r"sys/leases/renew|.+/(creds|rotate-role)/[^/]+")
 
 
 class RateLimit:
-    """Spaces the requests of all connections to one Vault, to stay below ``max_rps``.
+    """Spaces the requests of all connections to one Vault, and holds what they learn about it.
 
     Attributes:
         clock: Monotonic seconds.
+        limited: API paths of the latest requests that met a rate limit.
+        index: ``X-Vault-Index`` of the latest write, and until when it is sent.
+        proxied: Whether `vault proxy` or `vault agent` has answered.
     """
 
     def __init__(self, max_rps: float, clock: Callable[[], float]) -> None:
         self._gap = 1.0 / max_rps
         self.clock = clock
+        self.limited: deque[str] = deque(maxlen=16)
+        self.index = ("", 0.0)
+        self.proxied = False
         self._next_slot = 0.0
         self._lock = threading.Lock()
 
@@ -139,8 +93,8 @@ class RateLimit:
 class Http:
     """Sends requests to one Vault, below ``max_rps``.
 
-    Every method raises ``VaultUnreachable`` if no usable answer comes, ``Answer`` for one that is
-    not a success, and ``Cancelled`` if no time is left. Only one thread at a time may use it.
+    Every method raises ``VaultUnreachable`` if no usable answer comes, ``Answer`` for a refusal by
+    Vault itself, and ``Cancelled`` if no time is left. Only one thread at a time may use it.
 
     Args:
         limit: Spaces its requests, and those of other connections to the same Vault.
@@ -152,14 +106,14 @@ class Http:
     def __init__(self, settings: VaultSettings, limit: RateLimit) -> None:
         self._settings = settings
         self._limit = limit
-        self._client: hvac.Client | None = None
+        self._client: _Adapter | None = None
         self._used = 0.0
         self.cancellation = Cancellation()
 
     def close(self) -> None:
         """Close the connections; the next request opens new ones."""
         if self._client is not None:
-            self._client.adapter.close()
+            self._client.close()
             self._client = None
 
     def get(self, place: str, token: str, *, write: bool = False) -> Any:
@@ -192,185 +146,181 @@ class Http:
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
-        place = f"{self._settings.address}/v1/sys/health"
-        session = self._connection().session
+        answer = self._exchange("get", "v1/sys/health", {})
+        VAULT.add(Ending.DONE)
+        body = _json(answer)
+        if isinstance(body, dict) and ("sealed" in body or "initialized" in body):
+            return body
+        error = outage(Answer(answer, body), self._settings.address, database=False)
+        raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
+
+    @property
+    def proxied(self) -> bool:
+        """Whether `vault proxy` or `vault agent` has answered."""
+        return self._limit.proxied
+
+    def replaces_tokens(self) -> bool:
+        """Return whether a proxy sends its auto-auth token in place of any other."""
+        if not self.proxied:
+            return False
         try:
-            answer = self._in_time(
-                lambda: session.get(place, timeout=TIMEOUT, allow_redirects=False)
-            )
-            return _object_of(answer)
-        except (requests.exceptions.RequestException, OSError, ValueError) as error:
-            raise self._unreachable(error) from None
+            self.get(LOOKUP_SELF, "vault-bridge-probe")
+        except Answer:
+            return False
+        return True
 
     def _send(
-        self, method: str, place: str, token: str, *, write: bool = False, **more: Any
+        self,
+        method: str,
+        place: str,
+        token: str,
+        *,
+        write: bool = False,
+        json: Json | None = None,
+        parse: bool = True,
     ) -> Any:
-        client = self._connection()
-        client.token = token
-        send = client.adapter.request
-        try:
-            return self._in_time(lambda: send(method, f"/v1/{place}", **more), write=write)
-        except Answer as answer:
-            if answer.passes:
-                self.close()  # behind the same address another node may answer a new connection
-                raise self._not_ready(answer) from None
-            raise
-        except (requests.exceptions.RequestException, OSError) as error:
-            self.close()
-            raise self._unreachable(error) from None
+        headers = self._headers(place, token)
+        pauses = iter(CATCH_UP if "X-Vault-Index" in headers else ())
+        while True:
+            answer = self._exchange(method, f"v1/{place}", headers, json, write=write)
+            if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
+                VAULT.add(Ending.DONE)
+                return self._success(answer, place, write=write, parse=parse)
+            refused = _refusal(answer, json or {})
+            VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
+            if not (refused.behind and (pause := next(pauses, 0.0))):
+                raise self._failure(refused, place, write=write)
+            self.cancellation.sleep(pause)  # nothing was done, so a write may be repeated too
 
-    def _in_time(self, send: Callable[[], Any], *, write: bool = False) -> Any:
+    def _headers(self, place: str, token: str) -> dict[str, str]:
+        headers = {"X-Vault-Token": token} if token else {}
+        if self._settings.namespace:
+            headers["X-Vault-Namespace"] = self._settings.namespace
+        index, until = self._limit.index
+        if index and self._limit.clock() < until:
+            headers["X-Vault-Index"] = index
+        if self._limit.proxied and place in _RENEWALS:
+            headers["X-Vault-Wrap-TTL"] = "5s"  # 3
+        return headers
+
+    def _success(self, answer: requests.Response, place: str, *, write: bool, parse: bool) -> Any:
+        cache = answer.headers.get("X-Cache", "")
+        if cache.upper().startswith("HIT"):  # 1
+            raise VaultUnreachable(
+                f"a cache at {self._settings.address} answered in Vault's place",
+                hint="it would hide rotations: turn off `cache_static_secrets`, or bypass it",
+            )
+        if cache == "MISS":
+            self._limit.proxied = True
+        if not parse:
+            return answer.content
+        body = _json(answer)
+        if answer.status_code == HTTPStatus.OK and not isinstance(body, dict):
+            raise NotVault("Vault's answer is not understood", hint="is a proxy in between?")
+        new_token = _NEW_TOKEN.fullmatch(place)
+        if (write or new_token) and (index := answer.headers.get("X-Vault-Index")):
+            self._limit.index = index, self._limit.clock() + INDEX_LIFE
+        if new_token and cache == "MISS":
+            self._evict(body)  # 2
+        return body
+
+    def _evict(self, created: Any) -> None:
+        with suppress(VaultUnreachable, KeyError, TypeError):
+            entry = {"type": "token_accessor", "value": created["auth"]["accessor"]}
+            for program in ("proxy", "agent"):
+                if self._exchange("post", f"{program}/v1/cache-clear", {}, entry).ok:
+                    return
+
+    def _failure(self, refused: Answer, place: str, *, write: bool) -> Exception:
+        database = write and bool(_DATABASE.fullmatch(place))
+        error = outage(refused, self._settings.address, database=database)
+        if error is None:
+            return refused
+        if refused.status == HTTPStatus.TOO_MANY_REQUESTS:
+            self._limit.limited.append(place)
+        self.close()  # behind the same address another node may answer a new connection
+        return error
+
+    def _exchange(
+        self,
+        method: str,
+        path: str,
+        headers: dict[str, str],
+        json: Json | None = None,
+        *,
+        write: bool = False,
+    ) -> requests.Response:
         """Send a request when it is our turn below ``max_rps``, and wait while there is time."""
         pause = self._limit.turn()
         if pause > 0:
             self.cancellation.sleep(pause)
-        ending = Ending.NO_ANSWER
+        timeout = (TIMEOUT[0], self._settings.write_timeout) if write else TIMEOUT
         try:
-            answer = self.cancellation.run(send, write=write)
-            ending = Ending.DONE
+            send = partial(self._connection().send, method, path, headers, json, timeout)
+            return self.cancellation.run(send, write=write)
         except Cancelled:
-            ending = Ending.GIVEN_UP
+            VAULT.add(Ending.GIVEN_UP)
             self.close()  # the request still has its connection
             raise
-        except Answer as refused:
-            ending = Ending.UNAVAILABLE if refused.passes else Ending.REFUSED
-            raise
-        finally:
-            VAULT.add(ending)
-        return answer
+        except OSError as error:  # those of `requests` too
+            VAULT.add(Ending.NO_ANSWER)
+            self.close()
+            raise connection_error(error, self._settings, write=write) from None
 
-    def _connection(self) -> hvac.Client:
+    def _connection(self) -> _Adapter:
         now = self._limit.clock()
         if now >= self._used + LONGEST_IDLE:
             self.close()
         self._used = now
         if self._client is None:
-            auth = self._settings.auth
-            session = requests.Session()
-            session.trust_env = False
-            session.verify = self._settings.ca_file or True
-            if isinstance(auth, CertLogin):
-                session.cert = (auth.cert_file, auth.key_file)
-            self._client = hvac.Client(
-                url=self._settings.address,
-                token="",  # not None: hvac would look into the environment
-                namespace=self._settings.namespace or None,
-                session=session,
-                timeout=cast("Any", TIMEOUT),
-                allow_redirects=False,
-                adapter=_Adapter,
-            )
+            self._client = _Adapter(base_url(self._settings), session=open_session(self._settings))
         return self._client
 
-    def _unreachable(self, error: Exception) -> VaultUnreachable:
-        text = str(error)
-        words, hint = next(
-            ((words, hint) for sign, words, hint in _WORDS if sign in text),
-            (type(error).__name__, _OTHERWISE),
-        )
-        return VaultUnreachable(
-            f"no usable answer from Vault at {self._settings.address} ({words})",
-            hint=hint,
-            everywhere=True,
-            hung=isinstance(error, requests.exceptions.Timeout),
-        )
 
-    def _not_ready(self, answer: Answer) -> VaultUnreachable:
-        message = f"Vault at {self._settings.address} is not ready ({answer.text})"
-        hint = ""
-        if answer.location:
-            message = f"Vault at {self._settings.address} redirects to {_host(answer.location)}"
-            hint = "the bridge's token is not sent there; give an address that answers by itself"
-        return VaultUnreachable(
-            message,
-            hint=hint,
-            everywhere=answer.status in _EVERYWHERE,
-            retry_after=answer.retry_after,
-            status=answer.status,
-        )
+def _json(answer: requests.Response) -> Any:
+    try:
+        return answer.json() if answer.content else None
+    except ValueError:
+        return None
 
 
-_WORDS = (
-    ("Connection refused", "connection refused", "is Vault running there? See `vault.address`"),
-    ("Name or service not known", "its name is not known", "correct `vault.address`"),
-    ("timed out", "no answer in time", "does a firewall drop it? See `vault.address`"),
-    (
-        "CERTIFICATE_VERIFY_FAILED",
-        "its certificate is not trusted",
-        "name the file of its CA as `vault.ca_file`",
-    ),
-    (
-        "WRONG_VERSION_NUMBER",
-        "it does not speak TLS",
-        "write `http://` in `vault.address`, or give it TLS",
-    ),
-    (
-        "Could not find a suitable TLS CA",
-        "the file of its CA cannot be read",
-        "correct `vault.ca_file`, or put the file there",
-    ),
-    (
-        "Could not find the TLS",
-        "the client certificate or its key cannot be read",
-        "correct `vault.auth.cert_file` and `key_file`, or put the files there",
-    ),
-)
-_OTHERWISE = "see `vault.address`, and `vault.ca_file` for a private CA"
+def _refusal(answer: requests.Response, sent: Json) -> Answer:
+    hidden = [str(sent[key]) for key in ("lease_id", "accessor") if sent.get(key)]
+    patched = answer.request.method == "PATCH" and answer.status_code == HTTPStatus.NOT_FOUND
+    # KV answers the patch of a missing path without a body.
+    return Answer(
+        answer, {"errors": []} if patched and not answer.content else _json(answer), hidden
+    )
 
 
-def _host(location: str) -> str:
-    """Return the host of a redirect, without path and query, which may contain anything."""
-    return "/".join(location.split("/")[:3]) if "//" in location else "another path"
-
-
-class _Adapter(JSONAdapter):
-    """Sends what hvac's own adapter would send, and works out once what all requests have alike.
-
-    That halves the cost of a read, and a bridge at rest does little else.
-    """
+class _Adapter(RawAdapter):
+    """Prepares once what all requests have alike, which halves the cost of a read."""
 
     _alike: requests.PreparedRequest | None = None
 
-    def request(
+    def send(
         self,
         method: str,
-        url: str,
-        *_: Any,
-        json: Json | None = None,
-        parse: bool = True,
-        **__: Any,
-    ) -> Any:
-        """Send a request, and return its answer if it is a success."""
-        answer = self.session.send(
-            self._prepared(method, url, json), timeout=TIMEOUT, allow_redirects=False
-        )
-        if answer.ok and not answer.is_redirect and not parse:
-            return answer.content
-        body: Any = None
-        try:
-            body = answer.json() if answer.content else None
-        except ValueError:
-            if answer.ok and not answer.is_redirect:
-                raise VaultUnreachable("Vault's answer is not JSON") from None
-        if not answer.ok or answer.is_redirect:
-            raise Answer(answer, body)
-        return body
-
-    def _prepared(self, method: str, url: str, body: Json | None) -> requests.PreparedRequest:
+        path: str,
+        headers: dict[str, str],
+        body: Json | None,
+        timeout: tuple[float, float],
+    ) -> requests.Response:
+        """Send a request, and return its answer whatever the status."""
         if self._alike is None:
-            headers = {"X-Vault-Request": "true"}
-            headers |= {"X-Vault-Namespace": self.namespace} if self.namespace else {}
-            first = requests.Request("GET", self.base_uri, headers)
+            first = requests.Request("GET", self.base_uri, {"X-Vault-Request": "true"})
             self._alike = self.session.prepare_request(first)
         request = self._alike.copy()
         request.method = method.upper()
-        request.url = f"{request.url}{url.removeprefix('/')}"
-        if self.token:
-            request.headers["X-Vault-Token"] = self.token
+        request.url = f"{request.url}{path}"
+        request.headers.update(headers)
+        request.headers["X-Vault-Bridge-Nonce"] = os.urandom(12).hex()  # 1
         if request.method == "PATCH":
             request.headers["Content-Type"] = "application/merge-patch+json"
         if body is not None:
             request.prepare_body(None, None, body)
         if self.session.cookies:
             request.prepare_cookies(self.session.cookies)
-        return request
+        return self.session.send(
+            request, timeout=timeout, allow_redirects=False, proxies=self.session.proxies
+        )

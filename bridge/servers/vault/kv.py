@@ -109,9 +109,15 @@ class Kv:
         )
 
     def unversioned(self, path: KvPath) -> VaultRefused | None:
-        """Return the error for an engine without versions: one of KV version 1."""
-        if self._kv_version(path) != "1":
+        """Return the error for an engine that is not KV version 2."""
+        mount = self._mount(path)
+        engine = mount.get("type")
+        # A KV engine that was enabled without options has version 1, and reports none.
+        if not mount or str((mount.get("options") or {}).get("version")) == "2":
             return None
+        if engine not in ("kv", "generic"):
+            message = f"{path.mount}/ is a {engine} engine, not KV"
+            return VaultRefused(Reason.MOUNT_MISSING, message, hint="correct `mount`")
         return VaultRefused(
             Reason.NOT_KV_V2,
             f"{path.mount}/ is a KV version 1 engine, which has no versions",
@@ -134,14 +140,13 @@ class Kv:
             )
         return ""
 
-    def _kv_version(self, path: KvPath) -> str:
-        """Ask for the KV version of a mount, since a 404 is the same for both."""
+    def _mount(self, path: KvPath) -> Json:
+        """Return Vault's description of the mount; empty if it gives none."""
         place = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.path)}"
         try:
-            answer = self._session.http.get(place, self._session.token())
-            return str((answer["data"].get("options") or {}).get("version", ""))
-        except (Answer, VaultError, KeyError, TypeError, AttributeError):
-            return ""
+            return data_of(self._session.http.get(place, self._session.token()))
+        except (Answer, VaultError):
+            return {}
 
 
 _API = ("data", "metadata")

@@ -7,6 +7,7 @@ that created it. The token is used for that one request and forgotten; only its 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NoReturn
 from urllib.parse import quote
@@ -18,19 +19,19 @@ from bridge.model.leased import RoleDocument
 from bridge.model.reasons import Reason
 from bridge.model.settings import Custody
 from bridge.model.source import Source
-from bridge.servers.vault.http import Answer, Json
-from bridge.servers.vault.session import Session, data_of, refusal
+from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, Answer, Json
+from bridge.servers.vault.roles import VAULTS_OWN_MAX, Roles
+from bridge.servers.vault.session import Session, data_of, missing, remedy
 from bridge.sources.database.source import DatabaseRole
 
-VAULTS_OWN_MAX = 768 * 3600.0
-"""Vault's default maximum in seconds, if neither the role nor the mount has one."""
+__all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
 
 LONGEST = "87600h"
 """Increment for a custody token. Vault cuts it to its own maximum, which is then the hard end."""
 
 
 _REFUSED_STATEMENT = re.compile(
-    r"ERROR: .*? \(SQLSTATE (?!08|53|57|58)\w{5}\)|Error \d+ \((?!08)\w{5}\): .*(?=\))"
+    r"ERROR: .*? \(SQLSTATE (?!08|53|57|58)\w{5}\)|Error \d+ \((?!08)\w{5}\): .*?(?=\)?$)"
 )
 """A database's answer to a statement, as the PostgreSQL and MySQL plugins return it with a 500.
 
@@ -68,12 +69,18 @@ class Leases:
     Args:
         custody: How custody tokens are created; without it, each is a login of its own.
         login: API path of these logins.
+
+    Attributes:
+        held: Lease ids and accessors of existing generations; ``let_go`` spares them.
     """
 
     def __init__(self, session: Session, custody: Custody | None, login: str) -> None:
         self._session = session
         self._custody = custody
         self._login = login
+        self.roles = Roles(session)
+        self.has_token_role = custody is not None
+        self.held: frozenset[str] = frozenset()
 
     # --- roles -----------------------------------------------------------------------------------
 
@@ -82,43 +89,7 @@ class Leases:
 
         Raises ``VaultRefused`` with ``RoleMissing``, ``PermissionDenied`` and ``MountMissing``.
         """
-        place = f"{quote(role.mount)}/roles/{quote(role.role)}"
-        try:
-            data = data_of(self._session.read(place, patient=patient))
-            default, longest = float(data["default_ttl"]), float(data["max_ttl"])
-        except Answer as error:
-            raise self._role_refusal(error, role) from None
-        except (KeyError, TypeError, ValueError):
-            raise VaultUnreachable(
-                f"Vault's answer on the role of {role} is not understood"
-            ) from None
-        if not (default and longest):
-            tuned = self._tuned(role)
-            default = default or tuned.default_ttl
-            longest = longest or tuned.max_ttl
-        return RoleDocument(min(default, longest), longest)
-
-    def _tuned(self, role: DatabaseRole) -> RoleDocument:
-        """Read the mount's durations; any right below the mount includes this one."""
-        place = f"sys/internal/ui/mounts/{quote(role.mount)}/roles/{quote(role.role)}"
-        try:
-            config = data_of(self._session.read_once(place)).get("config") or {}
-            default, longest = config.get("default_lease_ttl"), config.get("max_lease_ttl")
-        except Answer:
-            default = longest = 0
-        longest = float(longest or VAULTS_OWN_MAX)
-        return RoleDocument(min(float(default or VAULTS_OWN_MAX), longest), longest)
-
-    def _role_refusal(self, error: Answer, role: DatabaseRole) -> VaultError:
-        what = f"there is no role {role.role} in {role.mount}/"
-        return refusal(
-            error,
-            role,
-            f"{role.mount}/roles/{role.role}",
-            "read",
-            denied=f"the bridge's token may not read the role of {role}",
-            absent=VaultRefused(Reason.ROLE_MISSING, what),
-        )
+        return self.roles.lifetimes(role, patient=patient)
 
     # --- a new credential ------------------------------------------------------------------------
 
@@ -133,6 +104,10 @@ class Leases:
         Args:
             meta: Metadata of the custody token.
         """
+        self._session.token()  # its answer shows whether there is a proxy
+        if self._session.http.replaces_tokens():
+            message = f"no custody token can hold a lease of {role}"
+            raise VaultRefused(Reason.CUSTODY_REFUSED, message, hint=FORCED_TOKEN)
         custody = self._custody_token(role, meta)
         token, accessor = str(custody.get("client_token")), str(custody.get("accessor") or "")
         if not accessor or custody.get("token_type") == "batch":
@@ -141,6 +116,8 @@ class Leases:
                 "Vault gives us batch tokens, which have no accessor to keep a lease alive by",
                 hint="set `token_type=service` on the role; `vault-bridge policy` prints it",
             )
+        if custody.get("orphan") is False:
+            self._session.login.has_children = True
         try:
             return self._issued(role, token, accessor)
         except BaseException:
@@ -149,10 +126,9 @@ class Leases:
 
     def let_go(self, accessor: str) -> None:
         """Revoke a custody that nothing needs; if that fails, it ends by itself."""
-        try:
-            self.revoke_token(accessor)
-        except VaultError:
-            return
+        if accessor not in self.held:
+            with suppress(VaultError):
+                self.revoke_token(accessor)
 
     def _custody_token(self, role: Source, meta: dict[str, str]) -> Json:
         custody = self._custody
@@ -184,27 +160,20 @@ class Leases:
         try:
             answer = self._session.http.get(place, token, write=True)
             lease, fields = str(answer["lease_id"]), answer["data"]
-            found = self.lease(lease)
         except Answer as error:
-            reason = Reason.CUSTODY_REFUSED if error.forbidden else Reason.VAULT_REFUSED
-            hint = "the custody's policy must grant `read` on it" if error.forbidden else ""
-            raise VaultRefused(
-                reason, f"Vault answered {error.text} for {role}", hint=hint
-            ) from None
-        except VaultUnreachable as error:
-            refused = refused_statement(str(error))
-            if not refused:
-                raise
-            raise VaultRefused(
-                Reason.VAULT_REFUSED,
-                f"the database refuses a creation statement of {role}: {refused}",
-                hint="correct the role's `creation_statements`",
-            ) from None
+            raise _not_issued(error, role) from None
         except (KeyError, TypeError):
             raise VaultUnreachable("Vault's answer is not understood") from None
-        if found is None or not lease.startswith(role.lease_prefix) or not isinstance(fields, dict):
+        if not lease.startswith(role.lease_prefix) or not isinstance(fields, dict):
             raise VaultUnreachable(f"Vault's answer for {role} is not understood")
-        return Issued(lease, accessor, fields, str(found["issue_time"]))
+        for pause in (*CATCH_UP, 0.0):  # a standby may not have the lease yet
+            if found := self.lease(lease):
+                return Issued(lease, accessor, fields, str(found["issue_time"]))
+            self._session.http.cancellation.sleep(pause)
+        raise VaultUnreachable(
+            f"Vault does not find the lease that it has just issued for {role}",
+            hint="a standby may be far behind; point `vault.address` at the active node",
+        )
 
     def token_role(self) -> Json | None:
         """Read the token role for custody tokens; None if there is no role of that name.
@@ -216,7 +185,7 @@ class Leases:
         try:
             return data_of(self._session.read(place))
         except Answer as error:
-            if error.status == requests.codes.not_found and error.body is not None:
+            if error.status == requests.codes.not_found and not error.errors:
                 return None
             if error.forbidden:
                 raise VaultRefused(
@@ -231,26 +200,27 @@ class Leases:
 
     def lease(self, lease: str) -> Json | None:
         """Look up a lease; None if Vault does not know it, or not any more."""
-        return self._look("sys/leases/lookup", {"lease_id": lease}, "invalid lease", lease)
+        return self._look("sys/leases/lookup", {"lease_id": lease}, "invalid lease")
 
     def renew(self, lease: str) -> None:
         """Renew a lease for as long as its role permits."""
-        self._say("sys/leases/renew", {"lease_id": lease}, lease)
+        self._say("sys/leases/renew", {"lease_id": lease})
 
     def shorten(self, lease: str, seconds: float) -> None:
         """Shorten a lease to these seconds. Vault then ends it, even if the bridge is gone."""
-        self._say("sys/leases/renew", {"lease_id": lease, "increment": max(1, int(seconds))}, lease)
+        self._say("sys/leases/renew", {"lease_id": lease, "increment": max(1, int(seconds))})
 
     def revoke(self, lease: str) -> None:
         """End a lease; Vault retries if its database does not answer."""
-        self._say("sys/leases/revoke", {"lease_id": lease, "sync": False}, lease)
+        self._say("sys/leases/revoke", {"lease_id": lease, "sync": False})
 
     # --- custody ---------------------------------------------------------------------------------
 
     def token(self, accessor: str) -> Json | None:
         """Look up a custody token; None if Vault does not know it, or not any more."""
         place, body = "auth/token/lookup-accessor", {"accessor": accessor}
-        return self._look(place, body, "invalid accessor", accessor)
+        # "bad token" is a 403, for a token that has expired and is still being revoked.
+        return self._look(place, body, "invalid accessor|bad token")
 
     def is_ours(self, token: Json, meta: dict[str, str]) -> bool:
         """Return whether a token is one of the bridge's custody tokens, by its metadata."""
@@ -262,40 +232,48 @@ class Leases:
     def renew_token(self, accessor: str) -> None:
         """Renew a custody token for as long as Vault permits."""
         body = {"accessor": accessor, "increment": LONGEST}
-        self._say("auth/token/renew-accessor", body, accessor)
+        self._say("auth/token/renew-accessor", body)
 
     def revoke_token(self, accessor: str) -> None:
         """End a custody token, and with it any lease that belongs to it."""
-        self._say("auth/token/revoke-accessor", {"accessor": accessor}, accessor)
+        self._say("auth/token/revoke-accessor", {"accessor": accessor})
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _look(self, place: str, body: Json, unknown: str, handle: str) -> Json | None:
+    def _look(self, place: str, body: Json, unknown: str) -> Json | None:
         try:
             return data_of(self._session.ask(place, body))
         except Answer as error:
-            if error.status == requests.codes.bad_request and unknown in error.text:
+            if re.search(unknown, error.text):
                 return None
-            self._refuse(place, error, handle)
+            self._refuse(place, error)
 
-    def _say(self, place: str, body: Json, handle: str) -> None:
+    def _say(self, place: str, body: Json) -> None:
         try:
             self._session.write(place, body)
         except Answer as error:
-            self._refuse(place, error, handle)
+            self._refuse(place, error)
 
-    def _refuse(self, place: str, error: Answer, handle: str) -> NoReturn:
-        """Raise the error for an answer, without the lease id or accessor that Vault may quote."""
-        text = error.text.replace(handle, "...")
+    def _refuse(self, place: str, error: Answer) -> NoReturn:
         if error.forbidden:
             raise VaultRefused(
                 Reason.PERMISSION_DENIED,
                 f"the bridge's token may not use {place}",
                 hint=f'grant `update` on "{place}"',
             ) from None
-        if any(words in text for words in _PASSING):
-            raise VaultUnreachable(f"Vault's database engine is not ready ({text})") from None
-        raise VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {text} at {place}") from None
+        message = f"Vault answered {error.text} at {place}"
+        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error)) from None
+
+
+def _not_issued(error: Answer, role: Source) -> VaultError:
+    reason, message = Reason.VAULT_REFUSED, f"Vault answered {error.text} for {role}"
+    hint = remedy(error)
+    if error.forbidden:
+        reason, hint = Reason.CUSTODY_REFUSED, "the custody's policy must grant `read` on it"
+    elif not hint and (refused := refused_statement(error.text)):
+        message = f"the database refuses a creation statement of {role}: {refused}"
+        hint = "correct the role's `creation_statements`"
+    return missing(error, role) or VaultRefused(reason, message, hint=hint)
 
 
 _OUR_LOGIN = "on the role that the bridge logs in with; `vault-bridge policy` prints it"
@@ -308,7 +286,3 @@ def _custody_hint(error: Answer) -> str:
     if "restricted use token" in error.text:
         return f"set `token_num_uses=0` {_OUR_LOGIN}"
     return "`vault-bridge policy` prints the role and what the bridge's token needs for it"
-
-
-_PASSING = ("connection refused", "failed to connect", "timeout", "starting up", "shutting down")
-"""Words in a 400 that mean that the database is unavailable."""

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import requests
 
-from bridge.errors import VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault_view import PathList
 from bridge.servers.vault.http import Answer
@@ -44,7 +44,7 @@ class Lists:
         if self._unscanned.get(prefix) != self._session.login.count:
             try:
                 found = self._names(prefix, "", "scan", patient=patient)
-            except Answer:
+            except (Answer, NotVault):  # a gateway may block it; the lists give the same
                 self._unscanned[prefix] = self._session.login.count
             else:
                 if found:  # else there may be nothing, or the server has read something else
@@ -62,7 +62,7 @@ class Lists:
                     raise self._refusal(error, prefix) from None
                 if error.forbidden:
                     denied.append(folder)
-                elif error.status != requests.codes.not_found:  # else it was emptied just now
+                elif error.errors or error.status != requests.codes.not_found:  # else just emptied
                     raise VaultUnreachable(f"Vault answered {error.text} for {folder}") from None
                 continue
             left += (f"{folder}{name}" for name in names if name.endswith("/"))

@@ -1,6 +1,6 @@
 """Keeps a token for the bridge: logs in, renews it in time, and logs in again before it ends.
 
-A credential that Vault refused is not tried again while its files are unchanged, since Vault locks
+A secret id that Vault refused is not tried again while its files are unchanged, since Vault locks
 a role after five refusals, and then refuses the right credential too.
 
 The threads of the cycle and of the watch share one token. If there is none, one thread logs in, and
@@ -9,18 +9,20 @@ the others wait for it.
 
 from __future__ import annotations
 
+import re
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
 import requests
 
-from bridge.errors import LoginRefused, VaultError, VaultUnreachable
-from bridge.model.settings import AppRole, Auth, TokenFile
+from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
+from bridge.model.settings import AppRole, Auth, CertLogin, TokenFile
 from bridge.model.timestamps import instant
 from bridge.servers.vault.credential import Credential, Files, Method, text_of
-from bridge.servers.vault.http import Answer, Http, Json
+from bridge.servers.vault.http import LOOKUP_SELF, Answer, Http, Json
 
 LOCKOUT = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
@@ -30,6 +32,12 @@ Vault counts refusals until 15 minutes pass without one.
 
 MOST_REFUSALS = 4
 """Refusals within ``LOCKOUT`` after which nothing is tried, since the fifth would lock the role."""
+
+RETRY = 10.0
+"""Seconds before another try after a failure that Vault does not count towards a lockout."""
+
+REVOKE_WAIT = 1.5
+"""Most seconds that the revocation of the token may delay an exit."""
 
 YOUNG = 60.0
 """Seconds after a login for which a token that may not look itself up counts as alive."""
@@ -44,6 +52,9 @@ LEAST_MARGIN = 2.0
 Vault reports whole seconds, so the end may come one earlier; and the login takes time too.
 """
 
+_COUNTED = re.compile(r"invalid (role|secret|credentials)")
+"""The refusals of an AppRole login that may count towards a lockout."""
+
 _NEVER = "0001-01-01T00:00:00Z"
 
 
@@ -56,6 +67,7 @@ class _Token:
         ttl: Seconds from then on; 0 if it does not end.
         whole: Its first duration. If a renewal grants less, the token has reached its maximum.
         role: The AppRole's name, if Vault reports it.
+        unknown: Whether its lookup failed, so that its duration is not known.
     """
 
     text: str = field(repr=False)
@@ -64,6 +76,7 @@ class _Token:
     renewable: bool = False
     whole: float = 0.0
     role: str = ""
+    unknown: bool = False
 
     @property
     def renew_at(self) -> float:
@@ -92,6 +105,7 @@ class Login:
 
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
+        has_children: Whether credentials would be revoked together with the token.
     """
 
     def __init__(self, http: Http, auth: Auth, clock: Callable[[], float], given: str = "") -> None:
@@ -103,6 +117,8 @@ class Login:
         self._used: Files = ()
         self._refused: Files | None = None
         self._refusals: tuple[float, ...] = ()
+        self._denied: tuple[Files, float, LoginRefused] | None = None
+        self.has_children = False
         self._blind = False
         self._next_try = 0.0
         self.count = 0
@@ -144,6 +160,20 @@ class Login:
             if self._token and self._token.text == dead:
                 self._token = None
 
+    def revoke(self) -> None:
+        """Forget the token, and revoke it unless the user gave it. If that fails, it expires."""
+        token, self._token = self._token, None
+        if token and not isinstance(self._auth, TokenFile) and not self.has_children:
+            thread = threading.Thread(target=self._revoke, args=(token.text,), daemon=True)
+            thread.start()
+            thread.join(REVOKE_WAIT)
+
+    def _revoke(self, token: str) -> None:
+        with self._lock, suppress(Answer, VaultError, KeyError, TypeError):
+            # A proxy may put its auto-auth token in place of ours, and others depend on that one.
+            if not self._http.proxied or self._http.get(LOOKUP_SELF, token)["data"]["id"] == token:
+                self._http.post("auth/token/revoke-self", token, {})
+
     def is_due(self) -> bool:
         """Return whether ``keep`` has something to do.
 
@@ -169,6 +199,8 @@ class Login:
             if self._credential.read() not in ((), self._used):
                 self._token = None  # an agent has put a fresh one there
                 return
+            if token.unknown and now >= self._next_try:
+                self._look_up_again(token, now)
         elif token.ttl and now >= token.replace_at:
             if now >= self._next_try:
                 self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
@@ -181,6 +213,8 @@ class Login:
     def pause(self) -> float | None:
         """Seconds after which to call ``keep`` again; None if that is not needed."""
         token = self._token
+        if token and token.unknown:
+            return max(0.0, self._next_try - self._clock())
         if token is None or not token.ttl:
             return None
         if isinstance(self._auth, TokenFile) and not token.renewable:
@@ -204,7 +238,7 @@ class Login:
         """Return whether the token may look itself up. Raises ``VaultUnreachable``."""
         with self._lock:
             try:
-                self._http.get("auth/token/lookup-self", self.token())
+                self._http.get(LOOKUP_SELF, self.token())
             except Answer as answer:
                 return not answer.forbidden
             return True
@@ -249,7 +283,7 @@ class Login:
                 answer = self._http.post(place, token, body)
             end = str(answer["data"]["expiration_time"])
             return None if end == _NEVER else instant(end) / 1e9
-        except (Answer, KeyError, TypeError, ValueError):
+        except (Answer, NotVault, KeyError, TypeError, ValueError):
             return None
 
     def another(self) -> Json:
@@ -278,16 +312,29 @@ class Login:
             return  # the old one is good for a while yet
 
     def _renew(self, token: _Token, now: float) -> None:
+        """Renew the token. No failure is final: a policy may be repaired, a standby catch up."""
+        replaceable = not isinstance(self._auth, TokenFile)
         try:
             answer = self._http.post("auth/token/renew-self", token.text, {})
-            granted = float(answer["auth"]["lease_duration"])
-        except Answer:
-            self._token = replace(token, renewable=False)
-        except (VaultUnreachable, KeyError, TypeError, ValueError):
-            self._next_try = now + token.ttl * (REPLACE_AT - RENEW_AT) / 2
+            if answer.get("wrap_info"):
+                granted = float(self._http.get(LOOKUP_SELF, token.text)["data"]["ttl"]) + 1
+            else:
+                granted = float(answer["auth"]["lease_duration"])
+        except (Answer, VaultUnreachable, *NOT_UNDERSTOOD):
+            left = token.sent + token.ttl - now
+            self._next_try = now + (max(left / 3, 0.5) if left > 0 else RETRY)
+            if replaceable:
+                self._next_try = min(self._next_try, token.replace_at)
         else:
-            ends = granted < token.whole * REPLACE_AT
+            ends = granted < (token.whole * REPLACE_AT if replaceable else LEAST_MARGIN)
             self._token = replace(token, sent=now, ttl=granted, renewable=not ends)
+
+    def _look_up_again(self, token: _Token, now: float) -> None:
+        self._next_try = now + min(max(1.0, now - token.sent), LOCKOUT)
+        with suppress(VaultUnreachable):
+            found = self._looked_up(token.text, now)
+            if not found.unknown:
+                self._token, self._next_try = found, 0.0
 
     def _logged_in(self) -> _Token:
         files = self._credential.read()
@@ -300,7 +347,7 @@ class Login:
         else:
             token = self._asked_for(self._auth, files, sent)
         self._used, self._refused, self._refusals = files, None, ()
-        self._next_try = 0.0
+        self._next_try = sent + 1.0 if token.unknown else 0.0
         self.count += 1
         return token
 
@@ -312,7 +359,7 @@ class Login:
                 renewed.
         """
         try:
-            data = self._http.get("auth/token/lookup-self", text)["data"]
+            data = self._http.get(LOOKUP_SELF, text)["data"]
             ttl = float(data["ttl"])
             return _Token(
                 text=text,
@@ -321,8 +368,8 @@ class Login:
                 renewable=bool(data.get("renewable")) and ttl > 0,
                 whole=ttl,
             )
-        except (Answer, KeyError, TypeError, ValueError):
-            return _Token(text=text, sent=sent)  # it does not tell
+        except (Answer, NotVault, KeyError, TypeError, ValueError):
+            return _Token(text=text, sent=sent, unknown=True)
 
     def _asked_for(self, auth: Method, files: Files, sent: float) -> _Token:
         answer = self._answer_to(auth, files)
@@ -345,9 +392,8 @@ class Login:
         """Log in; return Vault's data about the new token. Raises ``VaultError``."""
         try:
             body = self._credential.login_body(files)
-        except LoginRefused:
-            self._note_refusal(files)
-            raise
+        except LoginRefused as error:
+            raise self._deny(files, error) from None
         try:
             answer = self._http.post(login_place(auth), "", body)["auth"]
         except Answer as error:
@@ -356,28 +402,40 @@ class Login:
             answer = None
         if not isinstance(answer, dict):
             raise VaultUnreachable("Vault's answer to the login is not understood")
+        if answer.get("mfa_requirement"):
+            message = f"the login at auth/{auth.mount} requires MFA"
+            raise self._deny(files, LoginRefused(message, hint="exempt the bridge's role"))
         return answer
 
     def _refusal(self, auth: Method, files: Files, error: Answer) -> VaultError:
         place = f"auth/{auth.mount}"
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
-            words = "is anything mounted there?" if error.body is not None else "not Vault's words"
-            return VaultUnreachable(f"the login at {place} failed ({error.text}): {words}")
-        self._note_refusal(files)
+            hint = "is anything mounted there?" if error.status == requests.codes.not_found else ""
+            return VaultUnreachable(f"the login at {place} failed ({error.text})", hint=hint)
         hint = f"check {' and '.join(self._credential.names)}"
-        if error.forbidden:
+        if error.forbidden:  # also the answer for a method that is not enabled
+            hint += ", `vault.auth.mount` and `vault.namespace`"
+        if error.forbidden and isinstance(auth, AppRole):
             hint += "; a role that was refused five times is locked out for 15 minutes"
-        return LoginRefused(
-            f"Vault refused the {self._credential.method} login at {place} ({error.text})",
-            hint=hint,
-        )
+        if isinstance(auth, CertLogin):
+            hint += "; the certificate does not pass a proxy or agent that terminates TLS"
+        message = f"Vault refused the {self._credential.method} login at {place} ({error.text})"
+        refused = LoginRefused(message, hint=hint)
+        if not (isinstance(auth, AppRole) and _COUNTED.search(error.text)):
+            return self._deny(files, refused)
+        self._refused, self._refusals = files, (*self._refusals, self._clock())
+        return refused
 
-    def _note_refusal(self, files: Files) -> None:
-        self._refused = files
-        self._refusals = (*self._refusals, self._clock())
+    def _deny(self, files: Files, error: LoginRefused) -> LoginRefused:
+        self._denied = files, self._clock() + RETRY, error
+        return error
 
     def _respect_lockout(self, files: Files) -> None:
         now = self._clock()
+        if self._denied:
+            denied, until, error = self._denied
+            if denied == files and now < until:
+                raise LoginRefused(error.message, hint=error.hint)
         if self._refusals and self._refusals[-1] <= now - LOCKOUT:
             self._refusals = ()  # Vault counts until that long has passed without any
         if self._refusals and self._refused == files:

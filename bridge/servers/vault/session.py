@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -26,7 +27,7 @@ class Session:
     """A connection with the bridge's login.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
-    does not accept the bridge's credential, and ``Answer`` for an answer that is not a success.
+    does not accept the bridge's credential, and ``Answer`` for a refusal by Vault.
     """
 
     def __init__(self, http: Http, login: Login) -> None:
@@ -128,8 +129,6 @@ def missing(error: Answer, source: Source) -> VaultError | None:
     """Return the meaning of a 404, unless it only means that there is no such path or role."""
     if error.status != requests.codes.not_found:
         return None
-    if error.body is None:
-        return VaultUnreachable("a 404 that is not Vault's: is a proxy in between?")
     if "namespace not found" in error.text:
         what = f"there is no namespace {source.namespace} in Vault"
         return VaultRefused(Reason.NAMESPACE_MISSING, what, hint="correct `vault.namespace`")
@@ -139,7 +138,27 @@ def missing(error: Answer, source: Source) -> VaultError | None:
             f"nothing is mounted at {source.mount}/",
             hint="correct `mount`; `vault secrets list` shows what is mounted",
         )
+    warnings = (error.body or {}).get("warnings")
+    if "unsupported path" in error.text or "Invalid path for a versioned" in str(warnings):
+        return VaultRefused(
+            Reason.MOUNT_MISSING,
+            f"{source.mount}/ is not the mount of an engine that serves {source}",
+            hint="correct `mount`; `vault secrets list` shows each mount's type",
+        )
     return None
+
+
+def remedy(error: Answer) -> str:
+    """Return what to do about a refusal by the database engine; empty if that is not known."""
+    return next((hint for signs, hint in _REMEDIES if re.search(signs, error.text)), "")
+
+
+_REMEDIES = (
+    ("is not an allowed role", "add the role to `allowed_roles` of its connection in Vault"),
+    ("failed to find entry for connection", "correct the role's `db_name`"),
+    (r"SQLSTATE 28|\(28000\)", "the database refuses Vault's own login: correct the connection"),
+    ("lease count quota", "raise that quota in Vault, or revoke unused leases"),
+)
 
 
 def refusal(
@@ -170,7 +189,8 @@ def refusal(
     if error.status == requests.codes.not_found:
         what = f"there is nothing at {place} in Vault"
         return missing(error, source) or absent or VaultRefused(Reason.PATH_MISSING, what)
-    return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {asked or source}")
+    message = f"Vault answered {error.text} for {asked or source}"
+    return VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error))
 
 
 _backoff = wait_random_exponential(multiplier=0.1, max=1.0)

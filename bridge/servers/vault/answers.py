@@ -1,0 +1,162 @@
+"""Tells Vault's verdict on a request from an outage, and from another server's answer.
+
+The status alone does not: Vault answers 500 for a role that is not allowed, 400 for a renewal while
+the database is down, and a load balancer answers 403 or 404 for reasons of its own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from http import HTTPStatus
+from typing import Any
+
+import requests
+
+from bridge.errors import DatabaseUnreachable, NotVault, VaultUnreachable
+
+MOST_PATIENCE = 60.0
+"""Most seconds that ``Retry-After`` may ask for."""
+
+Json = dict[str, Any]
+
+_QUOTED = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
+"""The part of a statement that a database quotes if it does not understand it, often to its end."""
+
+
+def without_statement(text: str) -> str:
+    """Return a database's answer without the quoted statement, which contains the password."""
+    return _QUOTED.sub(r"\1...", text)
+
+
+class Answer(Exception):
+    """An answer that is not a success. Callers of ``Http`` only see Vault's own verdicts.
+
+    Args:
+        hidden: Lease ids and accessors of the request, which Vault may quote.
+
+    Attributes:
+        errors: Vault's own messages.
+        text: Status and messages on one line, safe to print.
+        body: None if the answer is not Vault's.
+        retry_after: Seconds that the server asks to wait; 0 if it does not.
+        location: Target of a redirect.
+    """
+
+    def __init__(self, answer: requests.Response, body: Any, hidden: Iterable[str] = ()) -> None:
+        super().__init__(str(answer.status_code))
+        self.status = answer.status_code
+        self.body: Json | None = body if _is_vaults(body) else None
+        self.errors: tuple[str, ...] = tuple((self.body or {}).get("errors") or ())
+        words = "; ".join(without_statement(" ".join(error.split())) for error in self.errors)
+        for handle in hidden:
+            words = words.replace(handle, "...")
+        self.text = f"{self.status} {words}".strip()
+        wait = answer.headers.get("Retry-After", "")
+        self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
+        self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
+        self.wants_tls = b"an HTTP request to an HTTPS server" in answer.content
+
+    @property
+    def forbidden(self) -> bool:
+        """Whether Vault denied the request, because of a dead token or of a missing policy."""
+        return self.status == HTTPStatus.FORBIDDEN
+
+    @property
+    def passes(self) -> bool:
+        """Whether it may change in a moment, and says nothing about the request itself."""
+        if _LASTING.search(self.text):
+            return False
+        server_error = self.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        return server_error or self.status in _EVERYWHERE or bool(_NOT_READY.search(self.text))
+
+    @property
+    def behind(self) -> bool:
+        """Whether a standby has not reached ``X-Vault-Index`` yet; OpenBao says so with a 429."""
+        silent = self.status == HTTPStatus.TOO_MANY_REQUESTS and not self.errors
+        return self.body is not None and (silent or self.status == HTTPStatus.PRECONDITION_FAILED)
+
+
+def _is_vaults(body: Any) -> bool:
+    """Vault sends a list of messages, or its usual envelope as for a deleted version."""
+    if not isinstance(body, dict):
+        return False
+    if "errors" not in body:
+        return "data" in body and ("request_id" in body or "warnings" in body)
+    errors = body["errors"] or []
+    texts = isinstance(errors, list) and all(isinstance(error, str) for error in errors)
+    return texts and body.keys() <= {"errors", "data", "warnings"}
+
+
+def outage(answer: Answer, address: str, *, database: bool) -> VaultUnreachable | None:
+    """Return the error for an answer that is no verdict on the request; else None.
+
+    Args:
+        database: Whether Vault runs a statement in a database for this request.
+    """
+    kind, words, hint = VaultUnreachable, f"is not ready ({answer.text})", ""
+    if answer.location:
+        words = f"redirects to {_host(answer.location)}"
+        hint = "the bridge's token is not sent there; give an address that answers by itself"
+    elif answer.wants_tls:
+        words, hint = "requires TLS", "write `https://` in `vault.address`"
+    elif answer.body is None:
+        kind = VaultUnreachable if answer.passes else NotVault
+        words = f"is not reached (a {answer.status} that is not Vault's)"
+        hint = "check the proxy or load balancer in between, and `vault.address`"
+    elif database and _ENGINE_ERROR.match(answer.text) and not _NOT_READY.search(answer.text):
+        if not _database_is_away(answer.text):
+            return None
+        kind, words = DatabaseUnreachable, f"cannot use the database now ({answer.text})"
+    elif not answer.passes:
+        return None
+    return kind(
+        f"Vault at {address} {words}",
+        hint=hint,
+        everywhere=answer.status in _EVERYWHERE or answer.wants_tls,
+        retry_after=answer.retry_after,
+        status=answer.status,
+    )
+
+
+def _host(location: str) -> str:
+    """Return the host of a redirect, without path and query, which may contain anything."""
+    return "/".join(location.split("/")[:3]) if "//" in location else "another path"
+
+
+def _database_is_away(text: str) -> bool:
+    if _PASSING_STATE.search(text):
+        return True
+    # A refused password also begins with "failed to connect", and a role may be called "timeout".
+    return not _STATE.search(text) and bool(_NO_CONNECTION.search(re.sub(r'"[^"]*"', "", text)))
+
+
+_EVERYWHERE = frozenset((301, 302, 303, 307, 308, 408, 412, 429, 472, 473, 474, 503))
+"""Statuses that concern the whole of Vault: a standby (3xx, 412, 47x), overloaded, sealed."""
+
+_NOT_READY = re.compile(
+    r"unavailable for a brief period|Vault is sealed|standby mode|node not active|not the leader"
+    r"|leadership lost|readonly storage|context canceled|internal error|failed to get the response"
+    r"|failed to (read|persist) (lease entry|connection configuration)"
+)
+"""Trouble of Vault itself, its storage, or `vault proxy`; some of it comes as a 400."""
+
+_LASTING = re.compile(
+    r"is not an allowed role|failed to find entry for connection|does not exist during renewal"
+    r"|not renewing|token in different namespace|lease count quota exceeded"
+)
+"""Refusals that come as a 500 or 429, and last until somebody acts."""
+
+_ENGINE_ERROR = re.compile(r"400 |500 \d+ errors? occurred")
+_STATE = re.compile(r"SQLSTATE \w{5}|Error \d{4}\b")
+_PASSING_STATE = re.compile(
+    r"(SQLSTATE |Error \d+ \()(08|40|53|57|58|55P03|25006)|tuple concurrently"
+    r"|Error (1040|1053|1203|1205|1213|1290)\b"
+)
+"""Connection, deadlock, resources, shutdown, lock timeout, read-only during a failover."""
+
+_NO_CONNECTION = re.compile(
+    r"dial (tcp|unix)|failed to connect|connection (refused|reset)|(bad|invalid) connection"
+    r"|conn closed|broken pipe|\bEOF\b|(: |i/o |selection )timeout[:,; ]|i/o timeout|timed out"
+    r"|deadline exceeded|starting up|shut(ting)? ?down\b|no such host|code = Unavailable"
+)

@@ -1,0 +1,114 @@
+"""Connects to Vault by TCP, TLS, an outbound proxy or a Unix socket, and explains failures."""
+
+from __future__ import annotations
+
+import re
+import socket
+from typing import Any
+
+import requests
+from requests.adapters import HTTPAdapter
+from urllib3.connection import HTTPConnection
+from urllib3.connectionpool import HTTPConnectionPool
+
+from bridge.errors import VaultUnreachable
+from bridge.model.settings import CertLogin, VaultSettings
+from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
+
+_UNIX = "unix://"
+
+
+def base_url(settings: VaultSettings) -> str:
+    """Return the URL that requests begin with."""
+    return "http://localhost" if settings.address.startswith(_UNIX) else settings.address
+
+
+def open_session(settings: VaultSettings) -> requests.Session:
+    """Return a session that ignores the environment. Reads the PEM files; raises ``OSError``."""
+    session = requests.Session()
+    session.trust_env = False
+    if settings.address.startswith(_UNIX):
+        session.mount("http://", _UnixAdapter(settings.address.removeprefix(_UNIX)))
+        return session
+    if settings.proxy:
+        session.proxies = {"all": settings.proxy}
+    if settings.address.lower().startswith("https:"):
+        client = settings.auth if isinstance(settings.auth, CertLogin) else settings
+        context = client_context(settings.ca_file, client.cert_file, client.key_file)
+        adapter = TlsAdapter(context, settings.tls_server_name)
+        if settings.proxy.lower().startswith("https:"):
+            # The adapter keeps this manager. As for `vault`, the same CAs vouch for the proxy.
+            adapter.proxy_manager_for(settings.proxy, proxy_ssl_context=context)
+        session.mount("https://", adapter)
+    return session
+
+
+def connection_error(error: Exception, settings: VaultSettings, *, write: bool) -> VaultUnreachable:
+    """Return the error for a request that got no answer."""
+    hung = any(isinstance(cause, TimeoutError) for cause in causes(error))
+    words, hint = _cause(error, settings)
+    if write and isinstance(error, requests.exceptions.ReadTimeout):
+        hint = "it may still be carried out; for a slow database, raise `vault.write_timeout`"
+    elif isinstance(error, requests.exceptions.ProxyError):
+        words, hint = f"outbound proxy: {words}", "see `vault.proxy`"
+    message = f"no usable answer from Vault at {settings.address} ({words})"
+    return VaultUnreachable(message, hint=hint, everywhere=True, hung=hung)
+
+
+def _cause(error: Exception, settings: VaultSettings) -> tuple[str, str]:
+    """Return cause and remedy, never the error's own text, which quotes URLs."""
+    if reason := tls_reason(error):
+        hint = tls_hint(reason, "vault")
+        if "not valid for" in reason:
+            hint += ", or give that name as `vault.tls_server_name`"
+        elif "not seem to serve TLS" in hint:
+            hint = "it does not speak TLS: write `http://` in `vault.address`, or give it TLS"
+        elif "ca_file" in hint:
+            reason = f"its certificate is not trusted: {reason}"
+            hint = hint if settings.ca_file else "name the file of its CA as `vault.ca_file`"
+        return reason, hint
+    for cause in causes(error):
+        for kind, words, hint in _CAUSES:
+            if isinstance(cause, kind):
+                return words, hint
+    if tunnel := re.search(r"Tunnel connection failed: \d+", str(error)):
+        return tunnel[0], ""
+    *_, first = causes(error)
+    words = getattr(first, "strerror", None) or type(first).__name__
+    if isinstance(first, ConnectionError) and settings.address.startswith("https:"):
+        return words, tls_hint("", "vault")  # under TLS 1.3 a reset may overtake the alert
+    return words, "see `vault.address`"
+
+
+_CAUSES = (
+    (ConnectionRefusedError, "connection refused", "is Vault running there? See `vault.address`"),
+    (socket.gaierror, "its name is not known", "correct `vault.address`, or check DNS"),
+    (TimeoutError, "no answer in time", "does a firewall drop it? See `vault.address`"),
+)
+
+
+class _UnixConnection(HTTPConnection):
+    def __init__(self, *arguments: Any, socket_path: str, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._socket_path = socket_path
+
+    def connect(self) -> None:
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(self.timeout)
+        self.sock.connect(self._socket_path)
+
+
+class _UnixPool(HTTPConnectionPool):
+    ConnectionCls = _UnixConnection
+
+
+class _UnixAdapter(HTTPAdapter):
+    def __init__(self, path: str) -> None:
+        super().__init__()
+        self._pool = _UnixPool("localhost", socket_path=path)
+
+    def get_connection_with_tls_context(self, *_: Any, **__: Any) -> HTTPConnectionPool:
+        return self._pool
+
+    def close(self) -> None:
+        self._pool.close()
