@@ -49,8 +49,8 @@ _NOT_MARKED = "it is not marked to be ended"
 _USED = "something uses it again"
 
 
-def _failed_before_use(action: MintGeneration, made: NewCredential) -> dict[str, str]:
-    """Log in with a new credential; return the mark for it if the database refuses it.
+def _failed_before_use(action: MintGeneration, made: NewCredential) -> str:
+    """Log in with a new credential; return why the database refuses it, if it does.
 
     The credential is then a generation that failed like any other, but no service ever referred to
     it. It is ended, and the next one is created after a pause.
@@ -58,14 +58,13 @@ def _failed_before_use(action: MintGeneration, made: NewCredential) -> dict[str,
     Raises ``VaultRefused`` if the login cannot be tried now, and services can wait for it.
     """
     if action.precheck is None:
-        return {}
+        return ""
     try:
-        why = log_in(action.precheck, made.fields)
+        return log_in(action.precheck, made.fields)
     except VaultRefused:
         if action.untried:
-            return {}
+            return ""
         raise
-    return {aside_label(): SetAside(By.FAILURE, made.created, why).write()} if why else {}
 
 
 def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
@@ -183,14 +182,15 @@ class Custodian:
             data = render(made.fields, action.content)
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
-        labels |= _failed_before_use(action, made)
+        if refusal := _failed_before_use(action, made):
+            labels[aside_label()] = SetAside(By.FAILURE, made.created, refusal).write()
         try:
             driver = action.content.template_driver
             self._swarm.create_secret(action.docker_name, data, labels, driver)
         except NameTaken:
             # By another bridge, or by an earlier create of ours: that one has its own custody.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
-        return Outcome(action, Result.DONE)
+        return Outcome(action, Result.DONE, set_aside=refusal)
 
     # --- what is there ---------------------------------------------------------------------------
 

@@ -7,13 +7,14 @@ for the status each minute only pays for that.
 from __future__ import annotations
 
 import errno
+import io
 import signal
 import sys
 from typing import NoReturn
 
 import click
 
-from bridge import SUPPORTED, __version__, encode, logs
+from bridge import SUPPORTED, __version__, logs
 from bridge.cli import (
     act,
     ask,
@@ -105,8 +106,8 @@ def main() -> NoReturn:
         _complain(f"Error: {error}")
         sys.exit(error.exit_code)
     except click.ClickException as error:
-        error.message = encode.terminal(error.message)
-        error.show()
+        error.show(shown := io.StringIO())
+        say(shown.getvalue().removesuffix("\n"), err=True)
         sys.exit(Exit.USAGE)
     except click.Abort:
         sys.exit(Exit.UNEXPECTED)

@@ -213,6 +213,7 @@ def _placed(finding: Finding, source: YamlSource) -> Finding:
 @command
 @click.option("--custody", is_flag=True, help="Print the policy of custody tokens instead.")
 @click.option("--pipeline", is_flag=True, help="Print that of a pipeline that writes leases to KV.")
+@click.option("--reader", is_flag=True, help="Print that for `wait` and for the status in Vault.")
 @click.option(
     "--commands",
     "only",
@@ -237,6 +238,7 @@ def policy(
     only: bool,
     engine: bool,
     part: int | None = None,
+    reader: bool = False,
 ) -> None:
     """Print the least Vault policy for this configuration.
 
@@ -264,38 +266,40 @@ def policy(
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
-    parts = written.policy_parts(desired, vault)
-    printed = {
-        **parts,
-        written.custody_name(vault): written.custody_hcl(desired, vault),
-        written.pipeline_name(vault): written.pipeline_hcl(desired, vault),
-    }
-    chosen = vault.policy
-    if custody or pipeline:
-        chosen = written.custody_name(vault) if custody else written.pipeline_name(vault)
+    own, readers = written.policy_parts(desired, vault), written.reader_parts(desired, vault)
+    custodians = {written.custody_name(vault): written.custody_hcl(desired, vault)}
+    pipelines = {written.pipeline_name(vault): written.pipeline_hcl(desired, vault)}
     if options.as_json:
-        policies = {name: hcl for name, hcl in printed.items() if hcl}
+        found = own | custodians | pipelines | readers
+        policies = {name: hcl for name, hcl in found.items() if hcl}
         print_json({"policies": policies, "commands": list(written.commands(desired, vault))})
+    elif only and (reader or part):
+        raise click.UsageError("--commands sets up the bridge itself: omit --reader and --part")
     elif only:
         click.echo(script(desired, vault), nl=False)
-    elif chosen == vault.policy:
-        _print_part(list(parts.values()), part, written.policy_hcl(desired, vault))
-    elif not printed[chosen]:
-        what = "custody tokens" if custody else "pipeline with custody tokens that writes leases"
-        raise click.UsageError(f"this configuration has no {what}: it needs no such policy")
+    elif custody:
+        _print_policy(custodians, part, "custody tokens")
+    elif pipeline:
+        _print_policy(pipelines, part, "pipeline with custody tokens that writes leases")
+    elif reader:
+        _print_policy(readers, part, "`vault.status`")
     else:
-        click.echo(printed[chosen], nl=False)
+        _print_policy(own, part)
 
 
-def _print_part(parts: list[str], number: int | None, whole: str) -> None:
-    """Print one part of the bridge's policy, or else all of it: never a part that looks whole."""
+def _print_policy(named: dict[str, str], number: int | None, needs: str = "") -> None:
+    """Print one part of a policy, or else all parts: never one that passes for the whole."""
+    parts = list(named.values())
+    if not any(parts):
+        raise click.UsageError(f"this configuration has no {needs}: it needs no such policy")
     if number and number > len(parts):
         raise click.UsageError(f"--part {number}: the last part of this policy is {len(parts)}")
-    click.echo(parts[number - 1] if number else whole, nl=False)
+    click.echo(parts[number - 1] if number else "\n".join(parts), nl=False)
     if not number and len(parts) > 1:
         say(
-            "This policy exceeds Vault's limit of 1 MiB. `vault-bridge policy --commands` prints a"
-            f" script that writes it in {len(parts)} parts; `--part N` prints one of them.",
+            f"This exceeds Vault's limit of 1 MiB, so it is {len(parts)} policies:"
+            f" {', '.join(named)}. `--part N` prints one of them, and the script of"
+            " `vault-bridge policy --commands` writes all of the bridge's own.",
             err=True,
         )
 

@@ -122,6 +122,16 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
             approved_by=_approved_by(fact, mirrors, world) if event == Event.ROLLING else None,
             tasks=tasks_of(fact.service, mirrors, world.swarm) if _tells_tasks(action) else None,
         )
+        if outcome.set_aside:
+            yield author.body(
+                at,
+                str(Event.SET_ASIDE),
+                outcome=str(outcome.result),
+                reason=str(Reason.SET_ASIDE),
+                message=f"precheck: {outcome.set_aside}",
+                asked_by={"kind": "bridge"},
+                **fact.fields,
+            )
 
 
 def _tells_tasks(action: Action) -> bool:

@@ -373,7 +373,7 @@ FIELDS: Mapping[str, tuple[str, str]] = {
     "outlet": ("text", "what could not be published"),
     "address": ("text", "where the bridge answers over HTTP"),
     "path": ("text", "the path of the request, shortened"),
-    "record": ("record", "a record: see [Evidence](../explanation/evidence.md)"),
+    "record": ("record", "a record: see [Evidence](../how-to/what-an-auditor-asks.md)"),
     "receiver": ("text", "`url_file` of the receiver, never its URL"),
     "error": ("text", "type of the error and its traceback, without its message"),
 }

@@ -171,6 +171,7 @@ class Outcome:
     Attributes:
         verdict: The verdict on the content, where that was refused.
         reason: Why it failed; ``TRYING_AGAIN`` where no more is known.
+        set_aside: Why ``precheck`` has set a new credential aside; empty if it has not.
     """
 
     action: Action
@@ -178,3 +179,4 @@ class Outcome:
     message: str = ""
     verdict: Verdict | None = None
     reason: Reason = Reason.TRYING_AGAIN
+    set_aside: str = field(default="", kw_only=True)

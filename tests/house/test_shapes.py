@@ -43,6 +43,7 @@ def _by_position(module: Module) -> Iterator[tuple[str, int]]:
             if made and "kw_only=True" not in made[0]:
                 lines = (line for line in node.body if isinstance(line, ast.AnnAssign))
                 fields = [line for line in lines if "ClassVar" not in ast.unparse(line.annotation)]
+                fields = [line for line in fields if "kw_only=True" not in ast.unparse(line)]
                 yield f"{module.place(node)} {node.name}", len(fields)
 
 

@@ -27,6 +27,7 @@ def test_a_broken_creation_statement_rolls_no_service(lab: Lab, leased_database:
     lab.sync()
     user, _ = leased.credential()
     _, engine = lab.through_proxies()
+    lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
 
     leased.database.role("app", broken=True)
     leased.ask()
@@ -56,6 +57,9 @@ def test_a_broken_creation_statement_rolls_no_service(lab: Lab, leased_database:
     lab.sync()
     assert lab.updates(engine, "api") == 1
     assert leased.can_login(leased.credential())
+    report = lab.cli("evidence", "--report")
+    assert f"precheck: {words}" in report
+    assert "- Rotations: 2 (1 failed, 1 good)." in report  # the first is older than the evidence
 
 
 def test_what_postgresql_answers(postgres: Postgres, database: Database) -> None:
