@@ -62,9 +62,30 @@ _LEADERLESS = (
     "does not have a leader",
     "context deadline exceeded",
     "lost leader status",
-    "Unavailable",
+    "code = Unavailable",
+    "no elected cluster leader",
     "connection error",
 )
+
+_NO_MANAGER = (
+    ("needs to be unlocked", "is locked", "run `docker swarm unlock` there"),
+    (
+        "certificates have expired",
+        "has expired swarm certificates",
+        "set `docker.host` to another manager",
+    ),
+    (
+        "Manager is being prepared",
+        "is not connected to its swarm yet",
+        "if that lasts, see the engine's log",
+    ),
+    (
+        "not a swarm manager",
+        "is not a swarm manager",
+        "set `docker.host` to a manager, or run the bridge on a manager node",
+    ),
+)
+"""Why an engine serves no swarm requests: its words, ours, and the remedy."""
 
 _OTHER_VERSION = re.compile(r"client version \S+ is too (old|new)")
 
@@ -119,6 +140,14 @@ class Connection:
             answer = self._send(right.method, path, params, body, again=True)
         if message := _error_message(answer):
             self._must_be_granted(right, answer)
+            if "Api-Version" not in answer.headers and "json" not in answer.headers.get(
+                "Content-Type", ""
+            ):
+                # A proxy's own 404 does not mean that an object is gone.
+                said = f"{answer.status_code}: {message[:200]}"
+                raise AnswerLost(
+                    f"a proxy at {self._settings.host} answered for the engine ({said})"
+                )
             raise self._mapped(answer.status_code, message)
         try:
             return answer.json() if answer.content else None
@@ -249,14 +278,13 @@ class Connection:
             return NameTaken(text)
         if "update out of sequence" in text:
             return OutOfSequence("it was written by somebody else in the meantime")
-        if "not a swarm manager" in text:
-            return SwarmUnreachable(
-                f"{self._settings.host} is not a swarm manager",
-                hint="set `docker.host` to a manager, or run the bridge on a manager node",
-            )
+        for sign, words, hint in _NO_MANAGER:
+            if sign in text:
+                return SwarmUnreachable(f"{self._settings.host} {words}", hint=hint)
         if any(sign in text for sign in _LEADERLESS):
             return AnswerLost(f"the swarm has no leader just now ({text})")
-        if status >= requests.codes.server_error:
+        refused = status == requests.codes.not_implemented or "message is too large" in text
+        if status >= requests.codes.server_error and not refused:
             return AnswerLost(f"the engine failed ({status}: {text})")
         return SwarmRefused(text)
 
