@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
 from typing import Any, assert_never
 
 from bridge.clock import boot_clock
@@ -52,6 +53,7 @@ from bridge.servers.label_writes import write_labels
 from bridge.servers.state_config import write_state
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.servers.vault.background import BackgroundWrites, StillRunning
 from bridge.sources.kinds import kind_of
 
 _TRIES = 3
@@ -75,6 +77,7 @@ class Applier:
         whole: Gives a block that has begun some more time to finish after a stop.
         tell: Called with each outcome as soon as it is known, before the next action begins.
         clock: Monotonic seconds.
+        writes: Lets slow writes to Vault continue; a later plan then has their outcomes.
     """
 
     def __init__(
@@ -88,7 +91,9 @@ class Applier:
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
         tell: Callable[[Outcome], object] = lambda _: None,
         clock: Callable[[], float] = boot_clock,
+        writes: BackgroundWrites | None = None,
     ) -> None:
+        self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
         self._swarm = swarm
         self._instance = instance
@@ -99,7 +104,13 @@ class Applier:
         self._written: set[int] = set()
         self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
         self._custodian = Custodian(
-            vault, swarm, instance=instance, look=look, fence=fence, whole=whole
+            vault,
+            swarm,
+            instance=instance,
+            look=look,
+            fence=fence,
+            whole=whole,
+            writes=self._writes,
         )
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
@@ -111,36 +122,53 @@ class Applier:
         are being rolled back (I8).
         """
         outcomes: list[Outcome] = []
+        with suppress(SwarmUnreachable, Cancelled):  # the next look says so, if there is one
+            for outcome in self._outcomes(plan, stopping):
+                outcomes.append(outcome)
+                self._tell(outcome)
+        return tuple(outcomes)
+
+    def _outcomes(self, plan: Plan, stopping: Callable[[], bool]) -> Iterator[Outcome]:
+        # Before the results are taken: the plan was made without knowing them.
+        chains = [chain for chain in plan.chains if not self._is_blocked(chain)]
         end, removals = self._clock() + LONGEST, 0
+        for action, finish in self._writes.finished():
+            if stopping():
+                return
+            yield self._one(action, finish)
         self._remover.end_batch()
-        self._together, self._written = _records_by_secret(plan.chains), set()
-        for chain in sorted(plan.chains, key=_makes_credential):
+        self._together, self._written = _records_by_secret(chains), set()
+        for chain in sorted(chains, key=_makes_credential):
             if self._clock() >= end:
                 break
             removals += isinstance(chain[0], RemoveSecret)
-            if isinstance(chain[0], RemoveSecret) and removals > MOST_REMOVALS:
-                continue
-            for action in chain:
-                if stopping():
-                    return tuple(outcomes)
-                try:
-                    outcome = self._one(action)
-                except (SwarmUnreachable, Cancelled):
-                    return tuple(outcomes)  # the next look says so, if there is one
-                outcomes.append(outcome)
-                self._tell(outcome)
-                if outcome.result != Result.DONE:
-                    break
-        return tuple(outcomes)
+            too_many = isinstance(chain[0], RemoveSecret) and removals > MOST_REMOVALS
+            if not (too_many or self._is_blocked(chain)):
+                yield from self._chain(chain, stopping)
 
-    def _one(self, action: Action) -> Outcome:
+    def _is_blocked(self, chain: Chain) -> bool:
+        return any(map(self._writes.blocks, chain))
+
+    def _chain(self, chain: Chain, stopping: Callable[[], bool]) -> Iterator[Outcome]:
+        for action in chain:
+            if stopping():
+                raise Cancelled("nothing more may be begun")
+            try:
+                outcome = self._one(action, partial(self._do, action))
+            except StillRunning:
+                return
+            yield outcome
+            if outcome.result != Result.DONE:
+                return
+
+    def _one(self, action: Action, do: Callable[[], Outcome]) -> Outcome:
         try:
-            return self._do(action)
+            return do()
         except (OutOfSequence, NotFound) as error:
             return Outcome(action, Result.MOVED, str(error))
         except AnswerLost as error:
             return Outcome(action, Result.UNKNOWN, str(error))
-        except (SwarmUnreachable, Cancelled):
+        except (SwarmUnreachable, Cancelled, StillRunning):
             raise
         except BridgeError as error:
             return Outcome(action, Result.FAILED, str(error), reason=_reason(error))

@@ -113,6 +113,10 @@ class Cancellation:
         """Whether a write was abandoned before its answer came."""
         return self._state.unfinished
 
+    def abandon_write(self) -> None:
+        """Note that nobody waits any longer for a write that may still take effect."""
+        self._state.unfinished = True
+
     @contextlib.contextmanager
     def grace(self, seconds: float = GRACE) -> Generator[None]:
         """Let a block continue for some seconds after a stop, or after its own beginning."""

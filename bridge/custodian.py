@@ -38,6 +38,7 @@ from bridge.model.timestamps import instant, timestamp
 from bridge.servers.database_login import log_in
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.servers.vault.background import BackgroundWrites
 from bridge.sources.kind import NewCredential
 from bridge.sources.kinds import kind_of
 
@@ -79,6 +80,7 @@ class Custodian:
         look: Looks at the swarm again.
         fence: Renews the leader's lease; returns whether that was acknowledged.
         whole: Gives a block that has begun some more time to finish after a stop.
+        writes: Runs the writes to Vault; with it, any method may raise ``StillRunning``.
     """
 
     def __init__(
@@ -90,13 +92,18 @@ class Custodian:
         look: Callable[[], SwarmView],
         fence: Callable[[], bool],
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
+        writes: BackgroundWrites | None = None,
     ) -> None:
-        self._vault = vault
+        self._writes = writes or BackgroundWrites(vault)
         self._swarm = swarm
         self._instance = instance
         self._look = look
         self._fence = fence
         self._whole = whole
+
+    @property
+    def _vault(self) -> Vault:
+        return self._writes.session
 
     # --- a new generation ------------------------------------------------------------------------
 
@@ -125,7 +132,7 @@ class Custodian:
             return Outcome(action, Result.MOVED, _NOT_SURE)
         self._vault.leases.held = held = _handles(m.leased for m in view.mirrors)
         with self._whole():
-            return self._accept(action, held, prepared.make())
+            return self._writes.run(action, prepared.make, partial(self._accept, action, held))
 
     def _accept(self, action: MintGeneration, held: frozenset[str], made: NewCredential) -> Outcome:
         """Commit a credential; revoke it if that fails, unless a generation already has it."""
@@ -202,8 +209,11 @@ class Custodian:
             write = self._lasting(action)
         if isinstance(write, str):
             return Outcome(action, Result.MOVED, write)
-        write()
-        return Outcome(action, Result.DONE)
+        done = Outcome(action, Result.DONE)
+        if action.step == Tend.RETIRE:  # the only one that writes to the swarm
+            write()
+            return done
+        return self._writes.run(action, write, lambda _: done)
 
     def _lasting(self, action: TendGeneration) -> _Write | str:
         """Look and fence; return the write that cannot be undone, or why it must not happen."""

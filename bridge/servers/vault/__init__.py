@@ -1,5 +1,6 @@
 """Vault's HTTP API.
 
+``transport`` connects, ``answers`` diagnoses errors, ``background`` runs slow writes.
 ``http`` sends requests, ``login`` keeps a token alive, and ``session`` joins both. ``kv`` reads
 values, ``folders`` the metadata of many paths at once. ``leases`` issues credentials and keeps
 them, ``static`` rotates those of static roles. ``client`` combines all of them with one login.

@@ -1,0 +1,138 @@
+"""Lets a slow write to Vault continue beside the cycles.
+
+Vault may wait 90 s for a database. Meanwhile other leases must be renewed, services rolled back,
+and the leader's lease kept. So a cycle waits briefly, and a later one takes the result.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, wait
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from bridge.cancellation import Cancellation
+from bridge.model.actions import Action, MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.memory import Outcome
+from bridge.model.renewals import is_renewal
+from bridge.servers.vault.client import Vault
+
+FOREGROUND = 2.0
+"""Seconds for which a cycle waits for a write."""
+
+_T = TypeVar("_T")
+_Write = MintGeneration | TendGeneration
+
+
+class StillRunning(Exception):
+    """The write has no answer yet; ``BackgroundWrites.finished`` yields it later."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Pending:
+    action: _Write
+    result: Future[Any]
+    finish: Callable[[], Outcome]
+
+
+class BackgroundWrites:
+    """Runs the cycle's writes to Vault. Outside of ``enabled`` it waits for each one."""
+
+    def __init__(self, vault: Vault, cancellation: Cancellation | None = None) -> None:
+        self._vault = vault
+        self._cancellation = cancellation or Cancellation()
+        self._wake: Callable[[], object] | None = None
+        self._idle: Vault | None = None
+        self._pending: list[_Pending] = []
+
+    @contextmanager
+    def enabled(self, wake: Callable[[], object]) -> Iterator[None]:
+        """Let writes outlast a cycle. Those left at the end are abandoned, as in a crash.
+
+        Args:
+            wake: Called from any thread when one has its result.
+        """
+        self._wake = wake
+        try:
+            yield
+        finally:
+            self._wake = None
+            if not all(each.result.done() or is_renewal(each.action) for each in self._pending):
+                self._cancellation.abandon_write()
+            self.forget()
+            if self._idle:
+                self._idle.disconnect()
+
+    @property
+    def session(self) -> Vault:
+        """The session that the next write must use; a slow write takes it along."""
+        if self._wake is None:
+            return self._vault
+        self._idle = self._idle or self._vault.beside(self._cancellation)
+        return self._idle
+
+    def run(
+        self, action: _Write, write: Callable[[], _T], then: Callable[[_T], Outcome]
+    ) -> Outcome:
+        """Write, and pass the result to ``then`` in the cycle's thread. Raises ``StillRunning``."""
+        wake, session, cancellation = self._wake, self.session, self._cancellation
+        if wake is None:
+            return then(write())
+        result: Future[_T] = Future()
+
+        def work() -> None:
+            try:
+                result.set_result(write())
+            except BaseException as error:  # noqa: BLE001 - raised where the result is taken
+                result.set_exception(error)
+
+        def start() -> None:
+            threading.Thread(target=work, daemon=True).start()
+            wait([result], FOREGROUND)
+            if cancellation.asked:  # no cycle follows, so use the grace period
+                wait([result])
+
+        def finish() -> Outcome:
+            session.heed(cancellation)
+            with closing(session), cancellation.whole():
+                return then(result.result())
+
+        self._idle = None
+        session.heed(cancellation.in_place())
+        cancellation.run(start, write=True)
+        if not result.done():
+            self._pending.append(_Pending(action, result, finish))
+            result.add_done_callback(lambda _: wake())
+            raise StillRunning
+        session.heed(cancellation)
+        self._idle = session
+        return then(result.result())
+
+    def finished(self) -> Iterator[tuple[Action, Callable[[], Outcome]]]:
+        """Yield, once, each write that has its result, with the call that completes its action."""
+        for each in tuple(self._pending):
+            if each.result.done():
+                self._pending.remove(each)
+                yield each.action, each.finish
+
+    def blocks(self, action: Action) -> bool:
+        """Return whether an action must wait for a write whose result was not taken yet."""
+        return any(_conflicts(each.action, action) for each in self._pending)
+
+    def forget(self) -> None:
+        """Drop all results. A credential that nobody commits expires with its custody token."""
+        self._pending.clear()
+
+
+def _conflicts(running: _Write, action: Action) -> bool:
+    if running.secret not in concerns(action)[0]:
+        return False
+    match running:
+        case MintGeneration(rotate=True) | TendGeneration(step=Tend.ROTATE):
+            return True  # which password is valid may change at any moment
+        case MintGeneration():
+            return isinstance(action, MintGeneration)
+        case _:
+            return isinstance(action, TendGeneration) and action.secret_id == running.secret_id
