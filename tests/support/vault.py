@@ -156,6 +156,7 @@ class VaultServer(VaultApi):
         tls: Files of the listener's certificate and key, and of the CA; plain HTTP where absent.
         alone: Whether it is no node of a cluster, and so the active one whenever it serves.
         join: The first node of a cluster, which it joins.
+        more: Further configuration, such as another listener.
     """
 
     def __init__(
@@ -165,6 +166,7 @@ class VaultServer(VaultApi):
         *,
         alone: bool = True,
         join: VaultServer | None = None,
+        more: str = "",
     ) -> None:
         folder.mkdir()
         self.folder = folder
@@ -188,6 +190,7 @@ class VaultServer(VaultApi):
                 port=self.address.rpartition(":")[2],
                 cluster_port=free_port(),
             )
+            + more
         )
 
     def start(self) -> None:
