@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 
 from bridge.check.contents import check_names, check_values
-from bridge.check.folder_lists import check_folders, check_period
+from bridge.check.folder_lists import check_folders, check_polling
 from bridge.check.lease_roles import check_leases
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused
 from bridge.model.desired import Desired
@@ -71,7 +71,7 @@ def check_vault(
     else:
         yield from check_names(vault, view, desired, now)
     yield from check_folders(units, view)
-    yield from check_period(len(desired.sources), len(units.at(now)), settings)
+    yield from check_polling(vault, units, view, desired, settings)
     if needed_lease_rules(desired, settings.vault):
         yield from check_leases(vault, desired, settings.vault)
     return view

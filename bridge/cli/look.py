@@ -64,8 +64,9 @@ def plan(
     and renewals (`.`), why each change is made, and who asked for it.
 
     If a bridge runs on this machine or in this container, that bridge reports what it knows about
-    Vault. It asks Vault again if that takes no more than 2 s at `vault.max_rps`. Without such a
-    bridge, or with `--vault`, the command asks Vault for all paths, which may take long.
+    Vault. It asks Vault again if that takes no more than 2 s at `vault.max_rps`, or 15 s with
+    `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
+    paths, which may take long.
     """
     from bridge.decide.ahead import foresee
     from bridge.model.plan_file import PlanFile
@@ -132,7 +133,7 @@ def _planned(
     """Plan with what the bridge that runs here knows, or else with Vault's own answers."""
     from bridge.beside import plan_beside
 
-    found = None if ask_vault else plan_beside(configuration, asking(configuration))
+    found = None if ask_vault else plan_beside(configuration, asking(configuration), fresh=True)
     if found is not None:
         world, planned, told = found
         return world, planned, told.memory, told
