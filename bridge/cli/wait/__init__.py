@@ -93,7 +93,7 @@ def wait(
         reader = Reader(vault, path, prefixes, instances)
         goal = reader.goal(version, until_unused=until == "unused")
         what = f"v{goal.wanted.version} of {path}"
-        say(f"Waiting for {what}", err=True)
+        say(f"Waiting for {what}, by the status at {' and '.join(reader.prefixes)}", err=True)
         verdicts = follow(lambda: reader.poll(goal), timeout, lambda line: say(line, err=True))
     code = exit_code(verdicts)
     if options.as_json:

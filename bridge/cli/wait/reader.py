@@ -10,7 +10,7 @@ from math import inf
 import click
 
 from bridge.cli.wait.follow import Verdicts
-from bridge.errors import VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.settings import StatusSettings
 from bridge.model.vault_view import KvDocument
@@ -29,8 +29,12 @@ from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, 
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, Stored, mount_of
 from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.source import KvPath
 
 _POLICY = "`vault-bridge policy --reader` prints the policy that `wait` needs"
+
+_DENIED = (VaultRefused, LoginRefused)
+"""A 403 for an optional request. A token that may not look itself up then seems to be invalid."""
 
 
 class Reader:
@@ -55,6 +59,11 @@ class Reader:
         self._indexes: dict[str, tuple[Stored, Stored]] = {}
         self._triggered: dict[tuple[str, str], float] = {}
 
+    @property
+    def prefixes(self) -> list[str]:
+        """Where the status is read, as ``MOUNT/PREFIX``."""
+        return [f"{mount}/{prefix}" for mount, prefix in self._places]
+
     def goal(self, version: int | None, *, until_unused: bool) -> Goal:
         """Return what to wait for; by default the current version."""
         if self._is_role:
@@ -73,14 +82,14 @@ class Reader:
 
     def poll(self, goal: Goal) -> Verdicts:
         """Read everything once, and judge it."""
-        found = list(self._instances(self._vault_time()))
+        now = self._vault_time()
+        found = list(self._instances(now))
         if not self._is_role:  # last, so that a version written meanwhile is noticed
             document = self._metadata()
-            if _version(document, goal.wanted.version) != goal.wanted:
-                message = (
-                    f"that v{goal.wanted.version} is no longer in Vault: was the path deleted?"
-                )
-                return {("", ""): Verdict(Result.HELD, message, lasted=inf)}
+            readable = KvPath("", self._mount, self._below).versions(document, now)
+            if goal.wanted not in (Version(each.version, each.created) for each in readable):
+                message = f"v{goal.wanted.version} was deleted in Vault, which changes no service"
+                return {("", ""): Verdict(Result.HELD, message, "write a new version", inf)}
             goal = replace(goal, current=_version(document, document.current))
         verdicts = {
             (name, secret): verdict
@@ -94,17 +103,16 @@ class Reader:
     def _absent(self, verdicts: Verdicts, found: set[str]) -> dict[tuple[str, str], Verdict]:
         """Return a verdict on each instance that is needed and says nothing of the path."""
         speaking = {name for (name, _), v in verdicts.items() if v.result != Result.SKIPPED}
-        places = " or ".join(map("/".join, self._places))
         if self._only:
             return {
                 (name, ""): Verdict(Result.HELD, f"it does not mirror {self._path}")
                 if name in found
-                else Verdict(Result.AWAY, f"it has no status at {places}")
+                else Verdict(Result.AWAY, f"it has no status")
                 for name in self._only - speaking
             }
         if speaking:
             return {}
-        message = f"nothing mirrors {self._path}, by the status at {places}"
+        message = f"nothing mirrors {self._path}"
         to_do = "check the path, that the bridge has `vault.status`, and that --status names it"
         return {("", ""): Verdict(Result.HELD, message, to_do)}
 
@@ -147,7 +155,7 @@ class Reader:
         key = mount, path = trigger.mount, trigger.path
         if key not in self._triggered:
             at = 0.0
-            with suppress(VaultRefused):
+            with suppress(*_DENIED):
                 if self._is_trigger(mount, path):
                     at = self._store(mount).write(path, {"paths": [self._path]}).created
             self._triggered[key] = at
@@ -174,7 +182,7 @@ class Reader:
         default, usable = StatusSettings(), []
         mounts = [default.mount] if self._is_role else [self._mount, default.mount]
         for mount in dict.fromkeys(mounts):
-            with suppress(VaultRefused):
+            with suppress(*_DENIED):
                 self._store(mount).names(f"{default.prefix}/")
                 usable.append(mount)
         return [(mount, default.prefix) for mount in usable or mounts[:1]]

@@ -49,7 +49,7 @@ class SecretStatus:
     Attributes:
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete: The version that every task has and is healthy on.
-        former: What became of the value that ``complete`` replaced.
+        former: What became of the value that the current version replaces.
     """
 
     source: str

@@ -144,6 +144,8 @@ class _Secret:
     def status(self) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
         complete = complete_version(condition, self.mirrors, swarm)
+        seen = _current(self.rotate_on or self.source, self.world.vault)
+        is_current = complete is not None and (self.source.leased or _version(complete) == seen)
         status = SecretStatus(
             source=_path(self.source),
             rotate_on=_path(self.rotate_on) if self.rotate_on else None,
@@ -157,10 +159,10 @@ class _Secret:
                 ServiceStatus(s.name, s.version, s.state, s.reason) for s in condition.services
             ),
             rollout=self._rollout(),
-            seen=_current(self.rotate_on or self.source, self.world.vault),
+            seen=seen,
             complete=_version(complete) if complete else None,
             failed=tuple(_version(mirror) for mirror in self.mirrors if _failed_on(mirror)),
-            former=former_value(complete, self.mirrors, swarm),
+            former=former_value(complete if is_current else None, self.mirrors, swarm),
         )
         reason = self.cause or self._trouble() or condition.reason
         in_use = [m.identity.version for m in reversed(self.mirrors) if m.id in swarm.live_ids]

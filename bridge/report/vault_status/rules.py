@@ -58,7 +58,8 @@ def reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
         rules.append(
             Rule(f"{trigger.mount}/data/{trigger.path}", ("create", "read", "update"), why)
         )
-    return tuple(rules)
+    why = "optional: tell an invalid token from a missing capability"
+    return (*rules, Rule("auth/token/lookup-self", ("read",), why))
 
 
 def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:

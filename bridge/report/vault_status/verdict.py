@@ -194,10 +194,16 @@ def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
         )
     if goal.current and status.seen != goal.current:
         return _unseen(goal.current, status)
+    return _seen(goal, status, changed=changed)
+
+
+def _seen(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+    superseded = goal.path == status.source and goal.current not in (None, goal.wanted)
     complete = _matches(goal, status, status.complete)
     if not complete and any(_matches(goal, status, failed) for failed in status.failed):
-        return _told(Result.FAILED, status)
-    if goal.path == status.source and goal.current not in (None, goal.wanted):
+        earlier = Verdict(Result.FAILED, f"v{goal.wanted.version} failed; now {status.summary}")
+        return earlier if superseded else _told(Result.FAILED, status)
+    if superseded:
         return _superseded(goal, status, complete=complete)
     if complete:
         return _completed(goal, status, changed=changed)
@@ -245,5 +251,6 @@ def _incomplete(goal: Goal, status: SecretStatus) -> Verdict:
 
 
 def _told(result: Result, status: SecretStatus) -> Verdict:
-    detail = f" ({status.message})" if status.message else ""
+    of_another_version = status.reason == Reason.ROLL_FAILED and result != Result.FAILED
+    detail = f" ({status.message})" if status.message and not of_another_version else ""
     return Verdict(result, status.summary + detail, status.to_do)

@@ -9,7 +9,7 @@ from http import HTTPStatus
 from math import inf
 from urllib.parse import quote
 
-from bridge.errors import NOT_UNDERSTOOD, VaultError, VaultUnreachable
+from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.timestamps import instant, moment
 from bridge.servers.vault.http import Answer, Json
 from bridge.servers.vault.session import Session, data_of, refusal
@@ -38,7 +38,7 @@ class Stored:
 
 
 class Documents:
-    """One KV v2 mount. Every method sends one request, and raises ``VaultError``."""
+    """One KV v2 mount. Every method raises ``VaultError``."""
 
     def __init__(self, session: Session, mount: str) -> None:
         self._session = session
@@ -64,7 +64,8 @@ class Documents:
         """Write a version; with ``cas`` only if that is still the current one."""
         body = {"data": data, "options": {} if cas is None else {"cas": cas}}
         with self._request("data", path, "update" if cas else "create") as place:
-            return _stored(data_of(self._session.write(place, body)))
+            # Repeating it is safe, so it gets the short timeout of a read.
+            return _stored(data_of(self._session.ask(place, body)))
 
     def delete(self, path: str) -> None:
         """Delete a path with all its versions."""
@@ -105,7 +106,7 @@ def mount_of(session: Session, path: str) -> tuple[str, str]:
     """
     try:
         found = data_of(session.read(f"sys/internal/ui/mounts/{quote(path)}"))
-    except Answer:
+    except (Answer, LoginRefused, NotVault):  # gateways often block sys/internal
         return "", ""
     kind = str(found.get("type"))
     version = (found.get("options") or {}).get("version", "1") if kind == "kv" else ""
