@@ -1,0 +1,314 @@
+"""The writer of the status and the reader of `wait` on a real Vault, with made-up swarms."""
+
+from __future__ import annotations
+
+import json
+import time
+import uuid
+from contextlib import closing
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+import requests
+
+from bridge.cli.wait.follow import exit_code
+from bridge.cli.wait.reader import Reader
+from bridge.config import Configuration
+from bridge.model.cycle_report import CycleReport
+from bridge.model.desired import Content, Format, Tree
+from bridge.model.docker_secret import DockerSecret
+from bridge.model.labels import GOOD, labels_of
+from bridge.model.settings import (
+    DockerSettings,
+    Settings,
+    StatusSettings,
+    TokenFile,
+    Trigger,
+    VaultSettings,
+)
+from bridge.model.vault_view import PathList
+from bridge.publish.vault_status import VaultStatus
+from bridge.publish.vault_status.writer import Writer
+from bridge.report.policy import policy_hcl
+from bridge.servers.vault import Vault
+from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.source import KvPath, KvPrefix
+from tests.support.builders import BORN, NOW, desired_of, plan_of, service_of, wanted, world_of
+from tests.support.processes import eventually
+from tests.support.proxy import Cut, Phase, Proxy, no_trouble
+
+DOCUMENT = "bridge-status/default/secrets/db"
+
+
+class Scene:
+    """The path `db`, and a bridge with the printed policy whose service has its current version."""
+
+    def __init__(self, server, proxy):
+        self.server, self.proxy, self.now, self.log = server, proxy, 0.0, Mock()
+        self.policy = uuid.uuid4().hex
+        self.mount = f"team/{self.policy}"
+        server.mount_kv(self.mount)
+        server.write(self.mount, "db", password="one")
+        self.path = KvPath("", self.mount, "db")
+        self.desired = desired_of(secrets=[wanted("db", "api", path=self.path)])
+        status = StatusSettings(self.mount, annotate=True)
+        self.settings = VaultSettings(
+            address=proxy.address, auth=TokenFile(""), max_rps=1e4, status=status
+        )
+        self.grant()
+        token = server.make_token(self.policy, no_default_policy=True)
+        self.vault = Vault.with_token(self.settings, token)
+        self.user = Vault.with_token(replace(self.settings, address=server.address), server.token)
+        self.writer = self.new_writer()
+
+    def close(self):
+        self.vault.close()
+        self.user.close()
+        self.server.unmount(self.mount)
+
+    def grant(self, deny=""):
+        denied = f'path "{self.mount}/data/{deny}" {{ capabilities = ["deny"] }}' * bool(deny)
+        self.server.policy(self.policy, policy_hcl(self.desired, self.settings) + denied)
+
+    def new_writer(self):
+        return Writer(
+            self.vault.session,
+            self.settings.status,
+            self.desired.instance,
+            self.log,
+            lambda: self.now,
+        )
+
+    def configuration(self):
+        return Configuration(self.desired, Settings(vault=self.settings, docker=DockerSettings("")))
+
+    def metadata(self):
+        return self.server.get(f"{self.mount}/metadata/db")
+
+    def world(self, tasks=None):
+        document = read_document(self.metadata())
+        labels = labels_of(self.desired.instance, "db", self.path.current(document, 0)[1])
+        secret = DockerSecret("id-db_v1", "db_v1", 0.0, {**labels, GOOD: BORN})
+        service = service_of("api", "db_v1", update_started=0.0)
+        return world_of({self.path: document}, [secret], [service], tasks)
+
+    def cycle(self, world=None, *, writer=None, after=1.0):
+        """Return the requests that a cycle causes."""
+        world, writer = world or self.world(), writer or self.writer
+        self.now += after
+        self.proxy.exchanges.clear()
+        writer.follow(self.configuration(), world, plan_of(self.desired, world), NOW)
+        while writer.write():
+            pass
+        return [(e.method, e.path.rpartition("/")[2]) for e in self.proxy.exchanges]
+
+    def waiting(self, *instances, path="db"):
+        reader = Reader(self.user, f"{self.mount}/{path}", (), instances)
+        goal = reader.goal(None, until_unused=False)
+        return lambda: exit_code(reader.poll(goal))
+
+    def code(self, *instances, path="db"):
+        return self.waiting(*instances, path=path)()
+
+    def read(self, path=DOCUMENT):
+        return self.server.get(f"{self.mount}/data/{path}")["data"]
+
+    def delete(self, path, part="metadata"):
+        self.server.call("DELETE", f"{self.mount}/{part}/{path}")
+
+
+@pytest.fixture
+def scene(vault, tmp_path):
+    with closing(Proxy(vault.address, tmp_path)) as proxy, closing(Scene(vault, proxy)) as made:
+        assert made.code() == 3
+        made.cycle()
+        assert made.code() == 0
+        assert not made.log.mock_calls
+        yield made
+
+
+def writes(sent):
+    return [name for method, name in sent if method != "GET"]
+
+
+def test_at_rest_and_after_a_restart_only_the_heartbeat_is_written(scene):
+    assert scene.cycle(after=50) == []
+    for _ in range(3):
+        sent = scene.cycle(after=60)
+        assert (writes(sent), len(sent)) == (["bridge"], 2)
+    scene.writer = scene.new_writer()
+    world = scene.world()
+    assert (
+        writes(scene.cycle(replace(world, vault=replace(world.vault, paths={})))) == ["bridge"] * 2
+    )
+    assert scene.code() == 4  # it has not read the path yet
+    assert writes(scene.cycle()) == ["bridge"]
+    assert scene.code() == 0
+
+
+@pytest.mark.parametrize("successor", [False, True])
+def test_a_refused_document_is_not_vouched_for_and_is_caught_up(scene, successor):
+    scene.grant(deny=DOCUMENT)
+    for _ in range(3):
+        scene.cycle(scene.world(tasks=[]), after=60)
+    assert scene.read()["state"] == "Synced"
+    assert scene.code() == 4
+    assert [call.args for call in scene.log.mock_calls] == [("status_write_failed",)]
+    scene.grant()
+    scene.cycle(scene.world(tasks=[]), after=15, writer=successor and scene.new_writer())
+    assert scene.read()["state"] != "Synced"
+    assert scene.code() == 3
+
+
+def test_many_refused_documents_cost_one_retry_and_hold_up_no_other(scene):
+    more = [wanted(f"more{n}", path=scene.path) for n in range(10)]
+    scene.desired = desired_of(secrets=[*more, *scene.desired.secrets])
+    scene.grant(deny="bridge-status/default/secrets/more*")
+    scene.cycle()
+    sent = scene.cycle(scene.world(tasks=[]), after=15)
+    assert sum(name.startswith("more") for _, name in sent) == 1
+    assert scene.read()["state"] != "Synced"
+
+
+def test_a_write_whose_answer_is_lost_is_looked_up(scene):
+    def lose(exchange, phase):
+        if exchange.writes and phase == Phase.AFTER:
+            raise Cut
+
+    scene.proxy.hook = lose
+    scene.cycle(scene.world(tasks=[]))
+    assert scene.read()["state"] != "Synced"
+    scene.proxy.hook = no_trouble
+    scene.cycle(after=15)
+    assert scene.code() == 0
+
+
+def test_a_former_leader_does_not_stop_the_heartbeat_of_its_successor(scene):
+    successor = scene.new_writer()
+    scene.cycle(writer=successor)
+    scene.writer.resign("Stopped", "late")
+    assert scene.code() == 0
+    scene.cycle(scene.world(tasks=[]), writer=successor)
+    successor.resign("Stopped", "exited")
+    assert scene.code() == 4
+    scene.cycle()  # what it remembers of the documents is outdated
+    assert scene.code() == 0
+
+
+def test_two_swarms_with_one_instance_name_confirm_nothing(scene):
+    other = scene.new_writer()
+    scene.cycle(writer=other)
+    for writer in (scene.writer, other) * 3:
+        scene.cycle(writer=writer, after=60)
+        assert scene.code() == 4
+    scene.cycle(writer=other, after=180)
+    assert scene.code() == 0
+
+
+def test_version_1_of_a_second_life_is_another_version(scene):
+    first = scene.waiting()
+    scene.delete("db")
+    scene.server.write(scene.mount, "db", password="two")
+    assert (first(), scene.code()) == (3, 4)
+    scene.cycle()
+    assert (first(), scene.code()) == (3, 0)
+    scene.delete("db", "data")
+    assert scene.code() == 3
+
+
+@pytest.mark.parametrize("part", ["data", "metadata"])
+def test_deleted_documents_confirm_nothing_and_come_back(scene, part):
+    scene.server.put(f"{scene.mount}/config", cas_required=True)
+    for key in ("secrets/db", "index", "bridge"):
+        scene.delete(f"bridge-status/default/{key}", part)
+        assert scene.code() == 4
+        scene.cycle(after=60)
+        scene.cycle(after=60)
+        assert scene.code() == 0
+
+
+def test_the_next_leader_removes_the_document_of_a_secret_that_is_gone(scene):
+    scene.desired = replace(scene.desired, secrets=())
+    scene.writer = scene.new_writer()
+    scene.cycle(world_of({}))
+    scene.cycle(world_of({}))
+    with pytest.raises(requests.HTTPError, match="404"):
+        scene.read()
+
+
+def test_an_erased_annotation_comes_back_and_the_policy_grants_no_other_metadata(scene):
+    place = f"{scene.mount}/metadata/db"
+    scene.server.put(place, custom_metadata={"owner": "shop"})
+    scene.cycle()
+    found = scene.metadata()
+    assert found["custom_metadata"] == {"owner": "shop", "vault-bridge.default": "v1 is in use"}
+    assert found["current_version"] == 1
+    with pytest.raises(Exception, match="403"):
+        scene.vault.session.patch(place, {"max_versions": 1})
+
+
+def test_other_instances_count_until_they_are_retired(scene):
+    assert scene.code("default", "paris") == 4
+    tree = Tree(
+        place=KvPrefix("", scene.mount, ""),
+        name="t_{path}",
+        content=Content(format=Format.JSON),
+        mirror_all=True,
+    )
+    scene.desired = replace(scene.desired, instance="paris", secrets=(), trees=(tree,))
+    scene.grant()
+    assert "db" in scene.vault.lists.below(tree.place).paths  # despite `allowed_parameters`
+    scene.cycle(world_of({tree.place: PathList(())}), writer=scene.new_writer())
+    assert (scene.code(), scene.code("default")) == (4, 0)  # its tree has yet to list the path
+    scene.delete("bridge-status/paris/bridge")
+    assert scene.code() == 4
+    scene.delete("bridge-status/paris/index")
+    assert scene.code() == 0
+
+
+def test_an_instance_that_the_reader_may_not_read_is_not_skipped(scene):
+    scene.server.write(scene.mount, "bridge-status/paris/bridge", state="Running")
+    rules = {"*": ["read", "list"], "data/bridge-status/paris/*": ["deny"]}
+    paths = {f"{scene.mount}/{path}": {"capabilities": may} for path, may in rules.items()}
+    scene.server.policy(scene.policy, json.dumps({"path": paths}))
+    scene.user.close()
+    scene.user = scene.vault
+    assert scene.code("default") == 0  # even if the token may not look itself up
+    paths["auth/token/lookup-self"] = {"capabilities": ["read"]}
+    scene.server.policy(scene.policy, json.dumps({"path": paths}))
+    assert (scene.code(), scene.code("default")) == (4, 0)
+
+
+def test_after_a_trigger_only_a_later_heartbeat_counts_and_no_secret_is_taken_for_one(scene):
+    scene.settings = replace(scene.settings, trigger=Trigger(scene.mount, "wake"))
+    scene.cycle()
+    code = scene.waiting()
+    assert code() == 4
+    assert scene.read("wake") == {"paths": [f"{scene.mount}/db"]}
+    world = scene.world()
+    scene.cycle(replace(world, vault=replace(world.vault, triggered=BORN)))
+    assert code() == 0
+    scene.settings = replace(scene.settings, trigger=Trigger(scene.mount, "db"))
+    scene.cycle()
+    scene.code()
+    assert scene.read("db") == {"password": "one"}
+
+
+def test_the_clock_of_the_reader_does_not_matter(scene, monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: 4e9)
+    assert scene.code() == 0
+
+
+def test_the_heartbeat_lives_only_while_cycles_succeed(scene):
+    scene.writer.resign("Stopped", "exited")
+    world = scene.world()
+    good = CycleReport(at=NOW, took=0, world=world, plan=plan_of(scene.desired, world))
+    failed = CycleReport(at=NOW, took=0, trouble="no answer from the engine")
+    with closing(VaultStatus(lambda: scene.vault, scene.log)) as outlet:
+        outlet.configure(scene.configuration())
+        for report in (good, failed, good, replace(good, took=31), good):
+            outlet.publish(report)
+            expected = 0 if report is good else 4
+            eventually(lambda expected=expected: scene.code() == expected)
+    eventually(lambda: scene.read("bridge-status/default/bridge")["state"] == "Stopped")
