@@ -108,7 +108,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "render": {
         "Deploy a stack with the current names of the secrets": (
-            "vault-bridge render > secrets.yml &&"
+            "vault-bridge render stack.yml > secrets.yml &&"
             " docker stack deploy -c stack.yml -c secrets.yml shop"
         ),
         "Print variables for the stack's file": "vault-bridge render --env",
@@ -135,8 +135,8 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Write entries for the external secrets of a stack": (
             "vault-bridge config convert stack.yml > secrets.yaml"
         ),
-        "Name the stack, and the path of each secret": (
-            "vault-bridge config convert stack.yml --stack shop --path 'apps/{stack}/{name}'"
+        "Name the stack, its files, and the path of each secret": (
+            "vault-bridge config convert stack.yml prod.yml --stack shop --path 'apps/{name}'"
         ),
     },
     "config schema": {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -15,6 +14,7 @@ import click
 
 from bridge.cli.option_values import STDIO
 from bridge.cli.output import say
+from bridge.cli.render import render  # noqa: F401 - released under this name
 from bridge.cli.shared import Options, command, console, open_loop, print_json
 from bridge.errors import Exit
 
@@ -303,63 +303,3 @@ def _print_policy(named: dict[str, str], number: int | None, needs: str = "") ->
             " `vault-bridge policy --commands` writes all of the bridge's own.",
             err=True,
         )
-
-
-def _compose_version(_context: click.Context, _option: click.Parameter, value: str) -> str:
-    if value and not re.fullmatch(r"3(\.\d{1,2})?", value):
-        raise click.BadParameter("3 or 3.x is needed, as the stack's file has it")
-    return value
-
-
-@command
-@click.option(
-    "--env", is_flag=True, help="Print NAME_VERSION=N variables rather than an override file."
-)
-@click.option(
-    "--compose-version",
-    metavar="3.x",
-    default="",
-    callback=_compose_version,
-    help="`version`, as the stack's file has it.",
-)
-@click.option("--own", is_flag=True, help="Print the names of the bridge's own Docker configs.")
-@click.pass_obj
-def render(options: Options, *, env: bool, compose_version: str, own: bool) -> None:
-    """Print the current Docker secrets' names for `docker stack deploy`.
-
-    It prints an override file for a second -c, or variables for `name: x_v${X_VERSION:?}`. It needs
-    only the swarm. Secrets without any version yet are left out, and the exit code is then 3.
-
-    With `--own` it prints names for the Docker configs of the bridge's own stack, made from the
-    content of the configuration and of the `haproxy.cfg` beside it. A Docker config never changes,
-    so new content needs a new name. That needs no server.
-    """
-    from bridge.decide.inferred import with_mirrored
-    from bridge.observe_swarm import look_at_swarm
-    from bridge.report.render import current_names, override, own_configs, variables
-    from bridge.servers.swarm import Swarm
-
-    configuration = options.load()
-    if own:
-        if env or compose_version:
-            raise click.UsageError("--own is a file of its own, with the stack's version")
-        file = Path(options.config)
-        files = {"bridge": file, "proxy": file.with_name("haproxy.cfg")}
-        there = {key: (f.name, f.read_bytes()) for key, f in files.items() if f.exists()}
-        click.echo(own_configs(configuration.desired.instance, there), nl=False)
-        return
-    with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, configuration.desired.instance, time.time())
-    names = current_names(with_mirrored(configuration.desired, view), view)
-    if options.as_json:
-        current = {name: mirror.docker_name for name, mirror in names.current.items()}
-        print_json({"secrets": current, "absent": list(names.absent)})
-    else:
-        click.echo(variables(names) if env else override(names, compose_version), nl=False)
-    if names.absent:
-        click.echo(
-            f"No version of {', '.join(names.absent)} is mirrored yet; `vault-bridge status` says"
-            " what it waits for.",
-            err=True,
-        )
-        sys.exit(Exit.HELD)

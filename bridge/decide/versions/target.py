@@ -312,9 +312,9 @@ def _creation(
                 earlier=tuple((mirror.id, mirror.docker_name) for mirror in target.own),
             )
         mirror = swarm.mirror_by_id.get(holder.id)
-        if mirror is None or (mirror.instance, mirror.secret) != (instance, secret.name):
+        if mirror is None or mirror.instance != instance:
             break
-        # Ours, of another life of the path or from a former path: the plain name is taken (I12).
+        # Ours, of another path or life of it, or adopted for another secret: take a suffix (I12).
     if holder is None:
         message = f"the names for version {current.version} are taken"
     elif not swarm.may_be_adopted(holder.id, instance):
