@@ -17,7 +17,7 @@ from bridge import encode
 from bridge.cli.complete import configured
 from bridge.cli.option_values import moment
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, console, print_json
+from bridge.cli.shared import Options, command, print_json
 from bridge.errors import BridgeError, ConfigError, Exit, VaultUnreachable
 from bridge.runtime.text_files import read_lines, read_text
 
@@ -142,7 +142,7 @@ def _show(
     as_csv: bool,
     as_page: bool,
 ) -> None:
-    from bridge.evidence.audit_page import SHORT, Report, csv_of, page_of, row_of
+    from bridge.evidence.audit_page import Report, csv_of, page_of
 
     verdict = shown.verdict
     if as_page:
@@ -167,20 +167,23 @@ def _show(
         # As bytes: from text in a pipe, click would remove what looks like a colour.
         click.echo(text.encode(errors="backslashreplace"), nl=False)
     else:
-        from rich.table import Table
-
-        from bridge.report.rows import print_table
-
-        table = Table(*SHORT, box=None, pad_edge=False)
-        for record in shown.records:
-            table.add_row(*map(encode.line, row_of(record, SHORT)))
-        print_table(table, console())
+        _print_records(shown.records)
     for words in (*shown.words, *verdict.notes):
         say(f"Note: {encode.line(words)}", err=True)
     for fault in verdict.faults:
         say(f"Not whole: {encode.line(str(fault))}", err=True)
     if not verdict.faults:
         say(f"Whole: {len(verdict.records)} records.", err=True)
+
+
+def _print_records(records: Sequence[Record]) -> None:
+    """Print one line for each record. A table of rich would take a minute for a long log."""
+    from bridge.evidence.audit_page import SHORT, row_of
+
+    rows = [list(SHORT), *([*map(encode.line, row_of(record, SHORT))] for record in records)]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        click.echo("  ".join(map(str.ljust, row, widths)).rstrip())
 
 
 # --- what is read ---------------------------------------------------------------------------------

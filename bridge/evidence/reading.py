@@ -102,7 +102,12 @@ def _record_in(found: dict[str, Any]) -> Record | None:
 
 def instances_of(lines: Iterable[Line]) -> list[str]:
     """Return the instances that the records belong to; each has its own chain."""
-    return sorted({str(line.record.get("instance", "")) for line in lines if line.record})
+    found = set[str]()
+    for record in (line.record for line in lines if line.record):
+        name = str(record.get("instance", ""))
+        if name not in found and is_intact(record):
+            found.add(name)
+    return sorted(found)
 
 
 def of_instance(lines: Iterable[Line], instance: str) -> list[Line]:

@@ -111,7 +111,7 @@ class Wish:
             return cls(
                 do=Do(raw["do"]),
                 at=str(raw["at"]),
-                why=str(raw.get("why", "")),
+                why=_why(raw),
                 to=None if to is None else int(to),
                 refused=str(raw.get("refused", "")),
                 at_once=bool(raw.get("at_once")),
@@ -155,7 +155,7 @@ class Pause:
         """Return the pause in a label's value; a damaged one pauses too."""
         try:
             raw = json.loads(text)
-            return cls(str(raw["at"]), str(raw.get("why", "")), str(raw.get("by", "")))
+            return cls(str(raw["at"]), _why(raw), str(raw.get("by", "")))
         except (ValueError, KeyError, TypeError, AttributeError):
             return cls("", "its label cannot be read")
 
@@ -243,6 +243,11 @@ def asked_for(wish: Wish | None, do: Do) -> dict[str, str]:
     Empty where there is no such command.
     """
     return {ASKED: wish.write()} if wish and wish.do == do else {}
+
+
+def _why(raw: Mapping[str, object]) -> str:
+    """Return a stored reason. Earlier releases stored invalid UTF-8, which no page can hold."""
+    return str(raw.get("why", "")).encode(errors="replace").decode()
 
 
 def _by(name: str) -> dict[str, str]:

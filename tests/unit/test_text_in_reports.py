@@ -12,6 +12,7 @@ from bridge.decide.ahead import foresee
 from bridge.encode.console import TextConsole
 from bridge.model.findings import Finding, Level
 from bridge.model.memory import Memory
+from bridge.model.wishes import Pause
 from bridge.report.finding_report import print_findings
 from bridge.report.plan_report import plan_markdown, print_plan
 from bridge.report.status import print_status
@@ -62,3 +63,7 @@ def test_a_log_line_is_neither_lost_nor_an_escape_code(form):
     logs.configure()
     assert line.strip().isprintable()
     assert json.loads(line)["message"] == text if form == "json" else encode.line(text) in line
+
+
+def test_a_stored_reason_with_invalid_bytes_is_read_as_valid_text():
+    assert Pause.read(Pause("t", "caf\udce9").write()).why == "caf?"

@@ -89,6 +89,7 @@ def test_no_record_is_not_whole(content):
 def test_the_last_record_cannot_be_changed_so_that_it_is_skipped(old, new):
     *first, last = jsonl(WHOLE).splitlines()
     assert verify(of_instance(lines_of("f", [*first, last.replace(old, new)]), "")).faults
+    assert run("-", stdin="\n".join([*first, last.replace(old, new)])).exit_code == 3
 
 
 def test_what_cannot_hide_a_record_is_only_noted():
