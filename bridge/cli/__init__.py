@@ -6,7 +6,9 @@ for the status each minute only pays for that.
 
 from __future__ import annotations
 
+import atexit
 import errno
+import gc
 import io
 import signal
 import sys
@@ -97,6 +99,10 @@ def main() -> NoReturn:
     """Run the command line, and turn every error into a message and an exit code."""
     # As the first process of a container it would not be ended by a SIGTERM otherwise.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # Imports create much and free little. By default, collections during them and at exit take a
+    # fifth of a short command's time.
+    gc.set_threshold(20_000, 2, 2)
+    atexit.register(gc.freeze)
     try:
         cli(standalone_mode=False)
     except ConfigError as error:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import math
 import re
 import textwrap
@@ -10,13 +9,14 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from itertools import accumulate
 
+from rich.cells import cell_len
 from rich.console import Console
 from rich.measure import Measurement
-from rich.table import Table
+from rich.segment import Segment, Segments
+from rich.table import Column, Table
 from rich.text import Text
 
 from bridge import encode
-from bridge.encode.console import TextConsole
 
 _WIDEST = 40
 """Largest width of the column with names."""
@@ -78,11 +78,17 @@ def print_table(table: Table, console: Console, spare: Iterable[str] = ()) -> No
         console.print(table)
         console.width = width
         return
-    wide = TextConsole(file=io.StringIO(), width=_PIPED)
-    with wide.capture() as captured:
-        wide.print(table)
-    for line in captured.get().splitlines():
-        console.print(Text(line.rstrip()), soft_wrap=True)
+    # rich's layout takes 2 ms for each row, and without a terminal nothing has to fit.
+    columns = [_padded(column) for column in table.columns]
+    lines = ("  ".join(cells).rstrip() for cells in zip(*columns, strict=True))
+    console.print(Segments(Segment(f"{line}\n") for line in lines), soft_wrap=True)
+
+
+def _padded(column: Column) -> list[str]:
+    cells = [encode.line(str(cell)) for cell in (column.header, *column.cells)]
+    width = max(map(cell_len, cells))
+    pad = str.rjust if column.justify == "right" else str.ljust
+    return [pad(cell, len(cell) + width - cell_len(cell)) for cell in cells]
 
 
 def _without(table: Table, title: str) -> Table:
