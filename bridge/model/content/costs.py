@@ -45,11 +45,12 @@ def size_of(value: object) -> int:
             pending.append(each._Namespace__attrs)  # noqa: SLF001 - it has no public view
         elif isinstance(each, Mapping):
             pending += (*each, *each.values())
-        _makes(size + len(pending) * STEP)
+        limited(size + len(pending) * STEP)
     return size + len(pending) * STEP
 
 
-def _makes(size: int) -> int:
+def limited(size: int) -> int:
+    """Return a size if one value may have it. Raises ``OverBudget``."""
     if size > MAX_SIZE:
         raise OverBudget(f"a value has more than {MAX_SIZE:,} characters")
     return size
@@ -78,7 +79,7 @@ def _product(left: object, right: object) -> int:
     if isinstance(left, int) == isinstance(right, int):
         return 0
     count, repeated = (left, right) if isinstance(left, int) else (right, left)
-    return _makes(_width(count) * (size_of(repeated) - STEP))
+    return limited(_width(count) * (size_of(repeated) - STEP))
 
 
 def _power(base: object, exponent: object) -> int:
@@ -91,7 +92,7 @@ def _printf(text: object, /, *args: Any, **kwargs: Any) -> int:
     specs = " ".join(re.findall(r"[%)][-#+ ]*([-#+ \d.*]*)", _text(text)))
     stars = sum(map(_width, args)) if "*" in specs else 0
     named = _text(text).count("%(") * max(map(size_of, kwargs.values()), default=0)
-    return _makes(_numbers_in(specs) + stars + named)
+    return limited(_numbers_in(specs) + stars + named)
 
 
 def _modulo(left: object, num: object = 2) -> int:
@@ -108,7 +109,7 @@ class _DryFormatter(SandboxedFormatter):
     size = 0
 
     def format_field(self, value: Any, format_spec: str) -> Any:
-        self.size = _makes(self.size + size_of(value) + _numbers_in(format_spec))
+        self.size = limited(self.size + size_of(value) + _numbers_in(format_spec))
         return super().format_field(value, format_spec)
 
 
@@ -122,32 +123,32 @@ def _format(text: str, /, *args: Any, **kwargs: Any) -> int:
 
 
 def _padded(_subject: object, /, *args: Any, **kwargs: Any) -> int:
-    return _makes(sum(map(_width, (*args, *kwargs.values()))))
+    return limited(sum(map(_width, (*args, *kwargs.values()))))
 
 
-def _per_item(items: object, /, *_args: Any, **_kwargs: Any) -> int:
+def per_item(items: object, /, *_args: Any, **_kwargs: Any) -> int:
     """Return the work of a filter that visits each item, or each character of a text."""
-    return _makes(len(items) * STEP) if isinstance(items, Sized) else 0
+    return limited(len(items) * STEP) if isinstance(items, Sized) else 0
 
 
 def _join(items: Iterable[object], d: object = "", attribute: object = None) -> int:
-    return _makes(_width(items) * len(_text(d))) + _per_item(items, attribute)
+    return limited(_width(items) * len(_text(d))) + per_item(items, attribute)
 
 
 def _replace(text: object, old: object, new: object, count: object = None) -> int:
     found = _text(text).count(_text(old))
-    limited = min(found, count) if isinstance(count, int) and count >= 0 else found
-    return _makes(limited * len(_text(new)))
+    found = min(found, count) if isinstance(count, int) and count >= 0 else found
+    return limited(found * len(_text(new)))
 
 
 def _indent(text: object, width: object = 4, *_args: Any, **_kwargs: Any) -> int:
-    return _makes((len(_text(text).splitlines()) + 1) * _width(width))
+    return limited((len(_text(text).splitlines()) + 1) * _width(width))
 
 
 def _json(value: object, indent: object = None) -> int:
-    size, depth, level = _makes(_width(indent)), 0, [value]
+    size, depth, level = limited(_width(indent)), 0, [value]
     while indent and level:
-        size = _makes(size + 2 * depth * len(level) * _width(indent))
+        size = limited(size + 2 * depth * len(level) * _width(indent))
         inner = (each.values() if isinstance(each, dict) else each for each in level)
         lists: list[Any] = [e for e in inner if isinstance(e, list | tuple | MappingView)]
         depth, level = depth + 1, [item for each in lists for item in each]
@@ -156,7 +157,7 @@ def _json(value: object, indent: object = None) -> int:
 
 def _wordwrap(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int:
     lines = 2 * len(text) // max(1, int(width)) + len(text.splitlines())
-    breaks = _makes(lines * _padded(text, *args, **kwargs))
+    breaks = limited(lines * _padded(text, *args, **kwargs))
     return breaks + len(text) * STEP + lines * len(text) // _NATIVE**2
 
 
@@ -172,7 +173,7 @@ def _quadratic(subject: object, /, *args: Any, **kwargs: Any) -> int:
 
 def _sum(items: object, attribute: object = None, start: object = 0) -> int:
     copied = size_of((items, start)) if isinstance(start, Sized) else 0
-    return _per_item(items, attribute) + _width(items) * copied // _NATIVE
+    return per_item(items, attribute) + _width(items) * copied // _NATIVE
 
 
 def _codec(text: object, encoding: str = "utf-8", errors: str = "") -> int:
@@ -182,17 +183,18 @@ def _codec(text: object, encoding: str = "utf-8", errors: str = "") -> int:
 
 def _translate(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
     new = table.values() if isinstance(table, Mapping) else table or ()
-    return _makes(len(text) * max((len(each) for each in new if isinstance(each, str)), default=1))
+    return limited(len(text) * max((len(each) for each in new if isinstance(each, str)), default=1))
 
 
 OPERATIONS: dict[str, Cost] = {
     "*": _product,
     "**": _power,
     **dict.fromkeys(("%", "divisibleby", "even", "odd"), _modulo),
-    **dict.fromkeys(("groupby", "list", "max", "min", "sort", "title", "unique"), _per_item),
+    **dict.fromkeys(("groupby", "list", "max", "min", "sort", "unique"), per_item),
+    **dict.fromkeys(("reject", "select", "slice", "title", "wordcount"), per_item),
     **dict.fromkeys(("pprint", "striptags", "urlize"), _quadratic),
     "batch": lambda items, linecount, fill_with=None: (
-        _per_item(items) + (0 if fill_with is None else _makes(linecount * STEP))
+        per_item(items) + (0 if fill_with is None else limited(linecount * STEP))
     ),
     "center": _padded,
     "format": _printf,
@@ -212,8 +214,9 @@ METHODS: dict[str, Cost] = {
     **dict.fromkeys(("lstrip", "rstrip", "strip"), _search),
     **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search),
     **dict.fromkeys(("decode", "encode"), _codec),
-    "expandtabs": lambda text, tabsize=8: _makes(_text(text).count("\t") * tabsize),
+    "expandtabs": lambda text, tabsize=8: limited(_text(text).count("\t") * tabsize),
     "format": _format,
+    "fromkeys": lambda _type, keys, *_: per_item(keys),
     "format_map": lambda text, mapping: _format(text, **mapping),
     "join": lambda separator, items: _join(items, separator),
     "replace": _replace,

@@ -40,8 +40,22 @@ def _spend(cost: int) -> None:
 def _paid(value: Any) -> Any:
     """Pay for a value and return it. A lazy sequence pays for each item as it is taken."""
     if isinstance(value, GeneratorType):
-        return (_paid(item) for item in value)
+        return _paid_lazily(value)
     _spend(size_of(value))
+    return value
+
+
+def _paid_lazily(items: Iterable[Any]) -> Iterator[Any]:
+    total = 0
+    for item in items:
+        size = size_of(item)
+        total = costs.limited(total + size)
+        _spend(size)
+        yield item
+
+
+def _iterated(value: Any) -> Any:
+    _spend(costs.per_item(value))
     return value
 
 
@@ -58,7 +72,8 @@ def _pay_ahead(
     name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
 ) -> list[Any]:
     """Pay for an operation whose first argument is its subject; return the arguments to use."""
-    args = [list(each) if cost and isinstance(each, Iterator) else each for each in args]
+    counts_items = name in {"join", "sum"}
+    args = [list(each) if counts_items and isinstance(each, Iterator) else each for each in args]
     read = args[1:] if name in _CONSTANT_TIME else args
     _spend(STEP + sum(map(size_of, (*read, *kwargs.values()))))
     if cost:
@@ -87,7 +102,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         tables: tuple[dict[str, Any], ...] = self.filters, self.tests, self.binop_table
         for table in tables:
             table.update({n: _metered(n, f, costs.OPERATIONS.get(n)) for n, f in table.items()})
-        self.filters.update({each.__name__: each for each in (_paid, _steps, _searched)})
+        self.filters.update({each.__name__: each for each in (_paid, _iterated, _steps, _searched)})
 
     def call(self, context: Context, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Call a function, macro or method for a template."""
@@ -116,14 +131,20 @@ def _through(function: Callable[..., Any], node: nodes.Node, *args: int) -> node
     return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
 
 
+def _pay_for_each_pass(node: nodes.For | nodes.Macro | nodes.CallBlock) -> None:
+    count = sum(1 for _ in node.find_all(nodes.Node))
+    node.body.insert(0, nodes.ExprStmt(_through(_steps, nodes.Const(None), count)))
+    if isinstance(node, nodes.For):
+        node.iter = _through(_iterated, node.iter)
+        node.test = node.test and _through(_steps, node.test, count)
+
+
 def _add_payments(node: nodes.Node) -> None:
+    if isinstance(node, nodes.Call | nodes.Filter | nodes.Test) and node.dyn_args:
+        node.dyn_args = _through(_iterated, node.dyn_args)
     match node:
         case nodes.For() | nodes.Macro() | nodes.CallBlock():
-            count = sum(1 for _ in node.find_all(nodes.Node))
-            node.body.insert(0, nodes.ExprStmt(_through(_steps, nodes.Const(None), count)))
-            if isinstance(node, nodes.For):
-                node.iter = _through(_paid, node.iter)
-                node.test = node.test and _through(_steps, node.test, count)
+            _pay_for_each_pass(node)
         case nodes.Output() | nodes.Concat():
             node.nodes = [_through(_paid, each) for each in node.nodes]
         case nodes.List() | nodes.Tuple(ctx="load"):
