@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from bridge.config.yaml_parser import BRACES, Key, Parser, Refused
+from bridge.config.yaml_parser import BRACES, TOO_DEEP, Key, Parser, Refused
 from bridge.errors import ConfigError, Problem
 from bridge.runtime.text_files import NotText, read_text
 
@@ -150,6 +150,8 @@ def _not_yaml(error: yaml.YAMLError, text: str) -> tuple[int, str]:
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start()) + 1 if found else 0
         problem = "control characters are not allowed"
+    if "nesting depth" in problem:  # libyaml scans ahead, and may reach its own limit first
+        return line, TOO_DEEP
     written = "".join(text.split("\n", line)[max(0, line - 1) : line])
     if re.match(r"[ -]*\t", written) or repr("\t") in problem:
         return line, "not YAML: a tab stands where YAML takes spaces only"

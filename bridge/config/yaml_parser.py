@@ -22,6 +22,7 @@ MAX_VALUES = 500_000
 MAX_DEPTH = 64
 _LONGEST_NUMBER = 100
 
+TOO_DEEP = f"it is nested too deeply: the limit is {MAX_DEPTH} levels"
 BRACES = (
     "text with `{{` goes in quotes that it does not have in it, or below `|-` into lines of its own"
 )
@@ -95,7 +96,7 @@ class Parser:
         self.values += 1
         self._characters += len(value) if isinstance(value, str | bytes) else 0
         if len(at) > MAX_DEPTH:
-            raise Refused(self._line, f"it is nested too deeply: the limit is {MAX_DEPTH} levels")
+            raise Refused(self._line, TOO_DEEP)
         if self.values > MAX_VALUES or self._characters > MAX_FILE_BYTES:
             limit = f"{MAX_VALUES:,} values or {MAX_FILE_BYTES // MIB} MiB"
             raise Refused(self._line, f"with its aliases expanded it exceeds the limit of {limit}")

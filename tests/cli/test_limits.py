@@ -63,7 +63,7 @@ def test_a_costly_template_holds_up_only_its_own_secret(lab):
     lab.rotate("costly", n="100000")
     lab.rotate("other")
     process = lab.start()
-    process.wait_for("state", reason="TemplateFailed")
+    process.wait_for("refused", reason="TemplateFailed")
     lab.rotate("other")
     eventually(lambda: 2 in lab.versions("other"))
     lab.rotate("costly", n="3")
