@@ -83,7 +83,7 @@ def _see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
     indexes, _ = _each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
     services, odd_services = _each("service", before, lambda raw: _service(raw, after))
-    services = _with_nodes_counted(services, tasks)
+    services = _with_completed(_with_nodes_counted(services, tasks), tasks)
     torn = {odd.service_id for odd in odd_tasks}
     view = SwarmView(
         as_of=now,
@@ -134,7 +134,7 @@ def _see_services(swarm: Swarm, seen: Seen, ids: Collection[str]) -> Seen | None
         return None
     tasks = [_task(raw, seen.down, seen.known) for raw in raw_tasks]
     services = _with_nodes_counted([_service(raw, after) for raw in raws], tasks)
-    view = _with_services(seen.view, ids, services, tasks)
+    view = _with_services(seen.view, ids, _with_completed(services, tasks), tasks)
     return replace(seen, view=view, indexes={**seen.indexes, **after})
 
 
@@ -331,7 +331,39 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         setup=setup_of(spec),
         stack=labels.get(STACK, ""),
         asks=asks_of(labels),
+        may_complete=restart == "on-failure" and not _is_server(spec),
     )
+
+
+def _is_server(spec: Json) -> bool:
+    """Return whether a service has a health check or publishes a port.
+
+    A server may exit with 0 too, when the engine stops it for being unhealthy. It is down then.
+    """
+    test = (spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck") or {}).get("Test") or ["NONE"]
+    return test[0] != "NONE" or bool((spec.get("EndpointSpec") or {}).get("Ports"))
+
+
+def _with_completed(
+    services: Sequence[Service | None], tasks: Iterable[Task]
+) -> list[Service | None]:
+    """Mark the services whose latest task in each slot has exited with 0, and is not restarted."""
+    latest: dict[str, dict[tuple[int, str], Task]] = {
+        s.id: {} for s in services if s and s.may_complete
+    }
+    own = (task for task in tasks if task.service_id in latest)
+    for task in sorted(own, key=lambda task: (task.live and not task.ghost, task.seen)):
+        latest[task.service_id][task.place] = task
+    return [
+        replace(s, completed=True) if s and _have_completed(latest.get(s.id, {}).values()) else s
+        for s in services
+    ]
+
+
+def _have_completed(latest: Iterable[Task]) -> bool:
+    """Return whether tasks have all exited with 0, apart from those that left with their node."""
+    ended = (t for t in latest if t.state == "complete" or not (t.taken_away or t.ghost))
+    return {task.state for task in ended} == {"complete"}
 
 
 def _kind(spec: Json) -> Kind:

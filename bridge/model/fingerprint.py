@@ -9,8 +9,15 @@ from typing import Any
 
 
 def fingerprint(spec: Mapping[str, Any]) -> str:
-    """Return the fingerprint of a Spec's TaskTemplate: only a change of that restarts tasks."""
-    return _digest(spec.get("TaskTemplate"))
+    """Return the fingerprint of a Spec's TaskTemplate: only a change of that restarts tasks.
+
+    If tasks are never restarted it includes the replicas, since an update that was decided for an
+    idle service must not restart a run that a scheduler has begun meanwhile.
+    """
+    template = spec.get("TaskTemplate")
+    if ((template or {}).get("RestartPolicy") or {}).get("Condition") == "none":
+        return _digest([template, spec.get("Mode")])
+    return _digest(template)
 
 
 def frame_of(spec: Mapping[str, Any]) -> str:

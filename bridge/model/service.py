@@ -142,6 +142,9 @@ class Service:
         setup: Fingerprint of its mode, ports and update settings, see ``setup_of``.
         stack: Name of the stack that deployed it; empty where none did.
         asks: Values of the labels by which it asks for secrets, by the secret's name.
+        may_complete: Whether exit code 0 is a regular result of its tasks: Swarm restarts them only
+            ``on-failure``, and neither a health check nor a published port marks it as a server.
+        completed: Whether all its tasks have exited that way, as those of a migration do.
     """
 
     id: str
@@ -166,6 +169,8 @@ class Service:
     setup: str = ""
     stack: str = ""
     asks: Mapping[str, str] = field(default_factory=dict)
+    may_complete: bool = False
+    completed: bool = False
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -209,9 +214,14 @@ class Service:
         return (self.previous or frozenset()) if unfinished else frozenset()
 
     @property
+    def exits(self) -> bool:
+        """Whether its tasks exit by design, so that their absence is no failure."""
+        return self.kind == Kind.JOB or self.runs_once or self.completed
+
+    @property
     def reruns(self) -> bool:
-        """Whether an update runs its tasks once more: a job, or tasks that are not restarted."""
-        return self.kind == Kind.JOB or self.runs_once
+        """Whether an update would run such tasks again; it starts none without replicas."""
+        return self.exits and (self.kind != Kind.REPLICATED or self.desired_tasks > 0)
 
 
 LIVE_STATES = frozenset(
@@ -225,8 +235,11 @@ START_FAILED = "starting container failed"
 LATELY = 600.0
 """Seconds for which the failure of a task counts: a service that runs for so long has recovered."""
 
-_NO_LONGER_FITS = "assigned node no longer meets constraints"
-_CONTAINER_GONE = "No such container"
+_EVICTED = (
+    "assigned node no longer meets constraints",
+    "attached to volume which is being drained",
+)
+_CONTAINER_GONE = ("No such container", "dockerexec: container destroyed")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -290,11 +303,9 @@ class Task:
     def taken_away(self) -> bool:
         """Whether it was ended from outside, whatever its process did.
 
-        Seen on 20.10.24:
-
         1. ``shutdown``: it was told to stop, as by a node that is drained.
         2. ``orphaned``: its node was removed from the swarm.
-        3. ``rejected`` after it ran: a label of its node was changed, which the service asks for.
+        3. ``rejected`` after it ran: its node no longer fits, or its cluster volume is drained.
         4. ``failed`` for want of its container: the engine of its node was restarted, as by an
            update of its package, or somebody removed the container.
 
@@ -303,7 +314,7 @@ class Task:
         """
         return (
             self.state in {"shutdown", "orphaned"}
-            or (self.state == "rejected" and self.error == _NO_LONGER_FITS)
+            or (self.state == "rejected" and self.error in _EVICTED)
             or (self.state == "failed" and self.error.startswith(_CONTAINER_GONE))
         )
 

@@ -127,7 +127,7 @@ def _wave_of(state: ServiceState, waves: Waves, known: Situation) -> int:
 
 
 def _is_no_obstacle(state: ServiceState, known: Situation) -> bool:
-    return state.service.reruns or is_own(state.service, known)
+    return state.reruns or is_own(state.service, known)
 
 
 def _is_good_on(state: ServiceState, mirror: Mirror, now: float) -> bool:

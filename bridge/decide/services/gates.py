@@ -18,7 +18,7 @@ from bridge.model.conditions import Hold
 from bridge.model.memory import Memory
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason
-from bridge.model.service import MOVING, Service, UpdateState
+from bridge.model.service import MOVING, Kind, Service, UpdateState
 from bridge.model.set_aside import FAILURES, By
 from bridge.model.timestamps import moment, timestamp
 from bridge.model.window import opening_of
@@ -70,7 +70,7 @@ def hold_of(
     service = state.service
     return (
         paused(service, want, found, known)
-        or reruns(service, want)
+        or (reruns(service, want) if state.reruns else None)
         or unproven(service, want)
         or (None if ours else busy(service, want, known))
         or failed_elsewhere(service, want, found, known)
@@ -119,7 +119,11 @@ def reruns(service: Service, want: Want) -> Hold | None:
     if not service.reruns:
         return None
     what = "a job" if not service.runs_once else "a service whose tasks are not restarted"
+    if service.completed:
+        what = "a service whose tasks have exited with 0"
     message = f"{service.name} is {what}, and an update would run it again"
+    if service.kind == Kind.REPLICATED:
+        message += "; it is updated once it is scaled to 0"
     return _hold(service, want, Reason.WOULD_RERUN, message)
 
 

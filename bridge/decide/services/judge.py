@@ -59,7 +59,7 @@ def _judge_tasks(
     """Return the state with what its tasks tell: on trial, in a roll of ours, or neither."""
     service = state.service
     untried = tuple(w for w in state.wants.values() if w.held and w.held.never_run_by(service.id))
-    if untried and service.desired_tasks:
+    if untried and service.desired_tasks and not service.runs_once:
         state = begin_trial(state, untried, known.now)
         return with_trial(state, (*untried, *open_rolls), known.now)
     if open_rolls:

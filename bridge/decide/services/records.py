@@ -29,7 +29,7 @@ def good_mark(target: Target, states: Sequence[ServiceState], known: Situation) 
     if known.swarm.blind:
         return []  # what is not understood might be on another one
     name = target.secret.name
-    witnesses = [s for s in states if name in s.wants and not s.service.reruns]
+    witnesses = [s for s in states if name in s.wants and not s.reruns]
     if not all(_is_done(s, name, newest, known) for s in witnesses):
         return []
     if not any(_has_run(s, newest) for s in witnesses):
@@ -77,7 +77,7 @@ def commands_over(
     name, asked = target.secret.name, [mirror for mirror in target.own if mirror.asked]
     if not asked or known.swarm.blind:
         return []
-    rolled = [state for state in states if name in state.wants and not state.service.reruns]
+    rolled = [state for state in states if name in state.wants and not state.reruns]
     if not all(_rests(state, target) for state in rolled):
         return []
     why = "what an operator asked for is done"

@@ -38,8 +38,7 @@ def judge_roll(
 
     1. It only goes back, or should: see ``_leaving``. That says nothing of versions of its other
        secrets, which are judged as ever: the way back may be paused, or there may be none.
-    2. It was scaled up, and its tasks have done their work: they prove the version. On a way back
-       they would do it once more.
+    2. Its tasks exit by design, see ``_is_job``. A rollback would run them once more.
     3. Its tasks do not start: the roll is blocked, which says nothing of the version. Not so where
        the engine waits for, or stopped for, a task that ended with its node.
     4. It has failed. Not so where the updater hangs: it would wait for ever for that one task, and
@@ -59,7 +58,7 @@ def judge_roll(
     hung = wake_of(service, tasks, progress, watch, latest)
     state = replace(state, wake_updater=hung)
     excused = is_excused(service, tasks, watch.lost)
-    if progress.starts.finished and _scaled_up(service, held):  # 2
+    if _is_job(service, held, observed):  # 2
         return _baking(replace(state, baked_at=known.now), stays, observed, known.now)
     failure = _failure(state, held, observed, known)
     hindrance = hindrance_of(service, progress, watch, _noted_block(held, service), failure)
@@ -70,6 +69,26 @@ def judge_roll(
     if state.baked_at is not None:  # 5
         return _baking(state, stays, observed, known.now)
     return _under_way(state, rolled, observed, known)  # 6
+
+
+def _is_job(service: Service, held: Sequence[Mirror], observed: Observed) -> bool:
+    """Return whether a rollout is done although no task stays up.
+
+    A server may exit with 0 on a bad version too, so that alone is not enough.
+
+    1. Its tasks are never restarted: it was updated without replicas, and its runs are not judged.
+    2. It was scaled up, and its tasks have exited with 0.
+    3. They failed before, and have exited with 0 now.
+    4. They have exited with 0 on a good version, as they did on another one.
+    """
+    if service.runs_once:  # 1
+        return True
+    if not observed.progress.starts.finished:
+        return False
+    failed_before = all(mirror.records[service.id].unhealthy for mirror in held)  # 3
+    runs = {task.secret_ids for task in observed.tasks if task.state == "complete"}
+    always = len(runs) > 1 and all(mirror.good for mirror in held)  # 4
+    return _scaled_up(service, held) or (service.completed and (failed_before or always))
 
 
 def _staying(open_rolls: Iterable[Want]) -> tuple[Want, ...]:
@@ -221,7 +240,7 @@ def _done(want: Want, service: Service, now: float) -> Annotate:
     record = mirror.records[service.id]
     done = replace(record, before=(), done=timestamp(now), untried=False)
     why = f"{service.name} has converged and baked"
-    if not service.desired_tasks:
+    if service.runs_once or not service.desired_tasks:
         done = replace(record, done=timestamp(now), untried=True)
         why = f"{service.name} has no task, and its next ones will show whether they work on it"
     mark = mirror.asides.get(service.id)

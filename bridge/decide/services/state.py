@@ -64,6 +64,11 @@ class ServiceState:
         return self.in_flight or self.updating or baking
 
     @property
+    def reruns(self) -> bool:
+        """Whether it is left alone as a job. A server that exits with 0 in a rollout is none."""
+        return self.service.reruns and not (self.service.completed and self.has_open_roll)
+
+    @property
     def failing(self) -> frozenset[str]:
         """Ids of the versions whose roll was found in this cycle to have failed."""
         return frozenset(n.secret_id for n in self.notes if n.reason == Reason.ROLL_FAILED)

@@ -20,10 +20,39 @@ from bridge.decide.services.progress import Progress, Starts
 from bridge.model.blocked import Blocked
 from bridge.model.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.service import Service, Task, UpdateState
+from bridge.model.service import START_FAILED, Service, Task, UpdateState
 
 _STOPPED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
-_NO_IMAGE = re.compile(r"no such image|\bimage\b.*\bnot\b|\bmanifest\b|\bpull", re.IGNORECASE)
+_NO_IMAGE = re.compile(
+    r"no such image|pull access denied|pull rate limit|error pulling image|error from registry"
+    r"|failed to (resolve reference|pull|register layer)|manifest (for|unknown)"
+    r"|no matching manifest|failed to authorize"
+    r"|no match for platform|image with reference|image operating system|no basic auth credentials"
+    r'|^(unauthorized|denied|toomanyrequests):|^(get|head) "?https?://[^/]+/v2/',
+    re.IGNORECASE,
+)
+"""Older engines report only that the image is missing, Engine 29 why the pull failed."""
+
+_STOP_FIRST = "set `update_config: {order: stop-first}`"
+_NO_NODE = {
+    "host-mode port already in use": (
+        f"a new task needs a node where the port is free: {_STOP_FIRST}, or free the port"
+    ),
+    "max replicas per node": (
+        f"a new task needs room beside the old ones: {_STOP_FIRST}; or, if the service has no"
+        " writable mount, add a node or raise `max_replicas_per_node`"
+    ),
+    "insufficient resources on": "add a node that fits, or lower `resources.reservations`",
+    "cannot fulfill requested CSI": "make its cluster volume available (`docker volume inspect`)",
+    "missing plugin on": "install its volume, network or log driver on a node",
+    "unsupported platform on": "use an image that is built for the nodes' platform",
+    "not available for new tasks": "bring back a node that is down, drained or paused",
+    "scheduling constraints not satisfied": "add a node that fits `placement.constraints`",
+}
+"""The remedy for each filter of Swarm's scheduler; of several that it names, the first counts.
+
+For a task of a global service it gives these words without ``no suitable node``.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,29 +146,16 @@ def _explained(service: Service, progress: Progress) -> Hindrance:
 
 def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     """Return what the engine's words mean, and what to do about it."""
-    if error.startswith(("no suitable node", "no node")):
-        return Reason.CANNOT_BE_SCHEDULED, _room(error)
-    if _NO_IMAGE.search(error):
+    remedy = next((remedy for words, remedy in _NO_NODE.items() if words in error), "")
+    if remedy or error.startswith("no suitable node"):
+        return Reason.CANNOT_BE_SCHEDULED, remedy or "add a node that fits, or make room on one"
+    if _NO_IMAGE.search(error) and not error.startswith(START_FAILED):
         remedy = (
             "make the image available to the nodes, or give the service credentials that its"
             " registry takes (`docker service update --with-registry-auth`)"
         )
         return Reason.IMAGE_MISSING, remedy
     return Reason.CANNOT_START, f"`docker service ps --no-trunc {service.name}` shows where"
-
-
-def _room(error: str) -> str:
-    if "port" in error:
-        return (
-            "a new task needs a node where the port is free: set `update_config: {order:"
-            " stop-first}`, or add a node"
-        )
-    if "max replicas" in error:
-        return (
-            "a new task needs room beside the old ones: raise `max_replicas_per_node`, add a node,"
-            " or set `update_config: {order: stop-first}`"
-        )
-    return "add a node that fits, or make room on one"
 
 
 def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

@@ -1,0 +1,137 @@
+"""Services whose tasks exit by design: migrations, and services that a scheduler scales up."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from bridge.model.reasons import Reason, State
+from tests.support.processes import eventually
+from tests.support.swarm import IMAGE, SLEEPER
+
+
+def _create(lab, name, restart, replicas=1, script="true", **container):
+    secret = lab.swarm.secret(lab.name("db_v1"))
+    file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
+    reference = {"File": file, "SecretID": secret["ID"], "SecretName": lab.name("db_v1")}
+    container |= {"Image": IMAGE, "Command": ["sh", "-c", script], "Secrets": [reference]}
+    policy = {"Condition": restart, "Delay": 10**9}
+    spec = {
+        "Name": lab.name(name),
+        "TaskTemplate": {"ContainerSpec": container, "RestartPolicy": policy},
+        "Mode": {"Global": {}} if replicas is None else {"Replicated": {"Replicas": replicas}},
+        "UpdateConfig": {"Parallelism": 1, "Monitor": 10**9},
+    }
+    lab.swarm.call("POST", "/services/create", spec)
+
+
+def _runs(lab, name):
+    """Return the version and the state of each task that a service has had."""
+    tasks = lab.swarm.call("GET", "/tasks", filters=json.dumps({"service": [lab.name(name)]}))
+    return sorted(
+        (
+            int(task["Spec"]["ContainerSpec"]["Secrets"][0]["SecretName"][-1]),
+            task["Status"]["State"],
+        )
+        for task in tasks
+    )
+
+
+def _scale(lab, name, replicas):
+    mode = {"Replicated": {"Replicas": replicas}}
+    lab.swarm.update_service(lab.name(name), lambda spec: spec.update(Mode=mode))
+
+
+def _mirror(lab):
+    lab.secret("db", {})
+    lab.rotate("db")
+    lab.sync()
+
+
+@pytest.mark.parametrize("replicas", [1, None])
+def test_a_migration_is_healthy_and_is_not_run_again(lab, replicas):
+    _mirror(lab)
+    _create(lab, "migrate", "on-failure", replicas)
+    eventually(lambda: _runs(lab, "migrate") == [(1, "complete")])
+    assert lab.sync().conditions[0].state == State.SYNCED
+    lab.rotate("db")
+    assert lab.sync().conditions[0].reason == Reason.WOULD_RERUN
+    assert _runs(lab, "migrate") == [(1, "complete")]
+    assert "WouldRerun" in lab.cli("check")
+
+
+def test_a_migration_that_failed_runs_once_on_the_version_that_repairs_it(lab):
+    _mirror(lab)
+    _create(lab, "migrate", "on-failure", script="grep -q right /run/secrets/db")
+    eventually(lambda: (1, "failed") in _runs(lab, "migrate"))
+    lab.vault.write(lab.mount, "db", password="right")
+    assert lab.sync().conditions[0].state == State.SYNCED
+    assert [run for run in _runs(lab, "migrate") if run[0] == 2] == [(2, "complete")]
+
+
+def test_a_server_that_exits_with_0_on_a_bad_version_is_rolled_back(lab):
+    _mirror(lab)
+    script = f"grep -q wrong /run/secrets/db && exit 0; {SLEEPER[-1]}"
+    _create(lab, "api", "on-failure", script=script)
+    lab.swarm.wait_running(lab.name("api"), 1)
+    lab.sync()
+    lab.vault.write(lab.mount, "db", password="wrong")
+    assert lab.sync().conditions[0].state == State.DEGRADED
+    assert (1, "running") in _runs(lab, "api")
+
+
+def test_a_server_with_a_health_check_that_has_exited_is_down(lab):
+    _mirror(lab)
+    health = {"Test": ["CMD", "true"], "Interval": 10**8}
+    _create(lab, "api", "on-failure", script="sleep 1", Healthcheck=health)
+    eventually(lambda: _runs(lab, "api") == [(1, "complete")])
+    assert lab.status(code=3)["db"]["reason"] == Reason.SERVICE_UNHEALTHY
+
+
+def test_a_scheduled_service_is_updated_between_its_runs(lab):
+    _mirror(lab)
+    _create(lab, "report", "none", replicas=0)
+    lab.rotate("db")
+    assert lab.sync().conditions[0].state == State.SYNCED
+    assert _runs(lab, "report") == []
+    _scale(lab, "report", 1)
+    eventually(lambda: _runs(lab, "report") == [(2, "complete")])
+    assert lab.sync().conditions[0].state == State.SYNCED
+    lab.rotate("db")
+    assert lab.sync().conditions[0].reason == Reason.WOULD_RERUN
+    _scale(lab, "report", 0)
+    assert lab.sync().conditions[0].state == State.SYNCED
+    assert lab.swarm.references(lab.name("report")) == {"db": lab.name("db_v3")}
+
+
+def test_a_run_that_begins_just_before_the_update_is_not_restarted(lab):
+    _, engine = lab.through_proxies()
+    _mirror(lab)
+    _create(lab, "report", "none", replicas=0)
+    inspect = f"/services/{lab.swarm.service(lab.name('report'))['ID']}"
+
+    def scheduler(exchange, _phase):
+        if exchange.path.endswith(inspect) and not _runs(lab, "report"):
+            _scale(lab, "report", 1)
+            eventually(lambda: _runs(lab, "report") == [(1, "complete")])
+
+    engine.hook = scheduler
+    lab.rotate("db")
+    assert lab.sync().conditions[0].reason == Reason.WOULD_RERUN
+    assert _runs(lab, "report") == [(1, "complete")]
+
+
+def test_a_held_job_raises_the_alarm_before_its_credential_expires(lab, leased_database):
+    leased = leased_database(services=(), default_ttl="30s", max_ttl="30s")
+    leased.first()
+    (user,) = leased.users()
+    _create(lab, "report", "none")
+    bridge = lab.start()
+    bridge.wait_for("held", reason="LeaseEnding", service=lab.name("report"))
+    assert user in leased.users()
+    status = lab.status(code=3)["db"]
+    assert status["reason"] == Reason.LEASE_ENDING
+    assert "WouldRerun" in status["message"]
+    _scale(lab, "report", 0)
+    eventually(lambda: leased.refers_to("report") > 1)
