@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from ipaddress import ip_address, ip_network
 from typing import Any
+
+from bridge.report.advice import writable_mounts
 
 Json = Mapping[str, Any]
 
@@ -33,18 +36,23 @@ def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     are = "node fits" if fitting == 1 else "nodes fit"
     count = f"{tasks} task{'s' * (tasks != 1)}"
     ports = _host_ports(spec)
+    is_global = "Global" in spec["Mode"]
+    remedy = "set `update_config: {order: stop-first}`"
+    # A global service fills any new node. Beside a writable mount, room lets two tasks share data.
+    if not (is_global or writable_mounts(spec)):
+        remedy += ", or add a node"
     if ports and fitting <= tasks:
         return (
             f"no roll can begin: with `order: start-first` a new task needs a node where the"
-            f" host-mode port {', '.join(ports)} is free, and {fitting} {are} for {count}; set"
-            " `update_config: {order: stop-first}`, or add a node"
+            f" host-mode port {', '.join(ports)} is free, and {fitting} {are} for {count};"
+            f" {remedy}"
         )
     most = placement.get("MaxReplicas") or 0
     if most and most * fitting <= tasks:
         return (
             f"no roll can begin: with `order: start-first` a new task needs room beside the old"
             f" ones, and {fitting} {are}, each for {most} (`max_replicas_per_node`), with {count};"
-            " raise it, add a node, or set `update_config: {order: stop-first}`"
+            f" {remedy}"
         )
     return ""
 
@@ -70,7 +78,8 @@ def _host_ports(spec: Json) -> list[str]:
 def _fits(node: Json, constraints: Iterable[str]) -> bool:
     """Return whether a node takes tasks of a service, by its constraints."""
     spec = node.get("Spec") or {}
-    if spec.get("Availability") != "active" or node["Status"].get("State") != "ready":
+    # Healthy nodes are `unknown` or `disconnected` for a moment after each election.
+    if spec.get("Availability") != "active" or node["Status"].get("State") == "down":
         return False
     return all(_meets(node, constraint) for constraint in constraints)
 
@@ -80,6 +89,12 @@ def _meets(node: Json, constraint: str) -> bool:
     if found is None:
         return True
     key, operator, wanted = found.groups()
+    if key.lower() == "node.ip":
+        try:
+            within = ip_address(node["Status"].get("Addr")) in ip_network(wanted, strict=False)
+        except ValueError:
+            return False
+        return within == (operator == "==")
     value = _value(node, key)
     if value is None:
         return True  # a key that is not known here
@@ -90,14 +105,14 @@ def _value(node: Json, key: str) -> str | None:
     """Return what a node has under a key of constraints; None where the key is not known."""
     spec, description = node.get("Spec") or {}, node.get("Description") or {}
     platform, engine = description.get("Platform") or {}, description.get("Engine") or {}
-    if key.startswith("node.labels."):
-        return str((spec.get("Labels") or {}).get(key.removeprefix("node.labels."), ""))
-    if key.startswith("engine.labels."):
-        return str((engine.get("Labels") or {}).get(key.removeprefix("engine.labels."), ""))
+    for prefix, owner in (("node.labels.", spec), ("engine.labels.", engine)):
+        if key.lower().startswith(prefix):
+            return str((owner.get("Labels") or {}).get(key[len(prefix) :], ""))
     known = {
         "node.id": node.get("ID"),
         "node.hostname": description.get("Hostname"),
         "node.role": spec.get("Role"),
         "node.platform.os": platform.get("OS"),
+        "node.platform.arch": platform.get("Architecture"),
     }
-    return None if key not in known else str(known[key] or "")
+    return known.get(key.lower())

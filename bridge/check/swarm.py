@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import Any, TypeVar
 
@@ -70,7 +71,7 @@ def check_swarm(
     yield from _check_verdicts(desired, view, vault, now)
     yield from check_waves(desired, view)
     yield from check_probes(asked.desired, view.service_by_name)
-    yield from _check_services(asked.desired, view, services, images, nodes)
+    yield from _check_services(_with_referrers(asked.desired, view), view, services, images, nodes)
     yield from check_asked(desired, asked.holds)
 
 
@@ -105,11 +106,18 @@ class _Missing:
 def _must_be_a_manager(info: Json | None, host: str) -> None:
     """Raise ``SwarmUnreachable`` where an engine says that it is none; else a look shows it."""
     control = (info or {}).get("Swarm") or {}
-    if info and not (control.get("LocalNodeState") == "active" and control.get("ControlAvailable")):
-        raise SwarmUnreachable(
-            f"the engine at {host} is not a swarm manager",
-            hint="run `docker swarm init`, or set `docker.host` to a manager",
-        )
+    state = control.get("LocalNodeState", "inactive")
+    if not info or (state == "active" and control.get("ControlAvailable")):
+        return
+    what, hint = {
+        "inactive": ("is not a swarm manager", "run `docker swarm init`"),
+        "active": ("is not a swarm manager", "promote this worker with `docker node promote`"),
+        "locked": ("is locked", "run `docker swarm unlock`"),
+        "pending": ("is still connecting to its swarm", "wait for it"),
+    }.get(state, (f"cannot use its swarm ({control.get('Error')})", "see the engine's log"))
+    raise SwarmUnreachable(
+        f"the engine at {host} {what}", hint=f"{hint}, or set `docker.host` to a manager"
+    )
 
 
 def _check_verdicts(
@@ -141,6 +149,18 @@ def check_waves(desired: Desired, view: SwarmView) -> Iterator[Finding]:
                 yield Finding(Level.WARNING, where, message)
 
 
+def _with_referrers(desired: Desired, view: SwarmView) -> Desired:
+    """Add the services that are rolled only because they refer to a version of a secret."""
+    secrets = []
+    for secret in desired.secrets:
+        mirrors = view.mirrors_of(desired.instance, secret.name)
+        names = {s.name for mirror in mirrors for s in view.services_by_secret.get(mirror.id, ())}
+        names -= {mapping.service for mapping in secret.services}
+        unlisted = (ServiceMapping(name, (), AskedBy.REFERENCE) for name in sorted(names))
+        secrets.append(replace(secret, services=(*secret.services, *unlisted)))
+    return replace(desired, secrets=tuple(secrets))
+
+
 def _check_services(
     desired: Desired,
     view: SwarmView,
@@ -159,14 +179,14 @@ def _check_services(
                 yield Finding(Level.ERROR, where, message, Exit.HELD)
                 continue
             yield from _check_mapping(secret, mapping, service, view, desired.instance)
-            if service.id not in advised and not service.reruns:
+            if service.id not in advised and not service.exits:
                 advised.add(service.id)
                 lack = lack_of_room(raw["Spec"], nodes)
                 if lack:
                     message = f"{Reason.CANNOT_BE_SCHEDULED}: {lack}"
                     yield Finding(Level.ERROR, service.name, message, Exit.HELD)
-                image = (images or {}).get(_image(raw))
-                for words in advice(raw, image, looked=images is not None):
+                image, tasks = (images or {}).get(_image(raw)), service.desired_tasks
+                for words in advice(raw, image, looked=images is not None, tasks=tasks):
                     yield Finding(Level.WARNING, service.name, words)
     yield from _check_stacks(desired, view, services)
 
@@ -174,6 +194,8 @@ def _check_services(
 def _where(secret: DesiredSecret, mapping: ServiceMapping) -> str:
     if mapping.asked_by == AskedBy.LABEL:
         return _label(mapping.service, secret.name)
+    if mapping.asked_by == AskedBy.REFERENCE:
+        return f"{mapping.service}, reference to {secret.name}"
     return f"secrets.{secret.name}.services.{mapping.service}"
 
 
@@ -190,7 +212,9 @@ def _check_mapping(
 ) -> Iterator[Finding]:
     where = _where(secret, mapping)
     if service.reruns:
-        message = "WouldRerun: an update would run its tasks again, so it is never rolled"
+        message = "WouldRerun: an update would run its tasks again, so it is not rolled"
+        if secret.leased or secret.content.lease:
+            message += "; update it yourself after each rotation, or its credential expires"
         yield Finding(Level.WARNING, where, message)
         return
     count = service.desired_tasks

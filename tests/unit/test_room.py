@@ -18,8 +18,8 @@ def node(number: int, role: str = "worker", **changes: Any) -> dict[str, Any]:
     return {
         "ID": f"n{number}",
         "Spec": {**spec, **changes},
-        "Status": {"State": "ready"},
-        "Description": {"Hostname": f"host{number}"},
+        "Status": {"State": "ready", "Addr": f"10.0.0.{number}"},
+        "Description": {"Hostname": f"host{number}", "Platform": {"Architecture": "x86_64"}},
     }
 
 
@@ -53,6 +53,21 @@ def test_start_first_with_a_host_mode_port_needs_a_node_more_than_tasks() -> Non
     assert not lack(1, order="stop-first", endpoint=PORT)
 
 
+@pytest.mark.parametrize("state", ["unknown", "disconnected"])
+def test_a_node_that_looks_for_the_new_leader_counts(state):
+    spec = {
+        "TaskTemplate": {"Placement": {"MaxReplicas": 1}},
+        "Mode": {"Replicated": {"Replicas": 1}},
+        "UpdateConfig": {"Order": "start-first"},
+    }
+    assert not lack_of_room(spec, [node(1), node(2) | {"Status": {"State": state}}])
+
+
+def test_a_global_service_is_not_told_to_add_a_node():
+    assert "add a node" in lack(1, endpoint=PORT)
+    assert "add a node" not in lack(1, -1, endpoint=PORT)
+
+
 def test_start_first_with_a_limit_per_node_needs_room_for_one_more() -> None:
     assert "2 nodes fit, each for 2 (`max_replicas_per_node`), with 4" in lack(2, 4, MaxReplicas=2)
     assert not lack(2, 3, MaxReplicas=2)
@@ -69,6 +84,11 @@ def test_start_first_with_a_limit_per_node_needs_room_for_one_more() -> None:
         ("node.id==n1", False),
         ("engine.labels.x==1", False),
         ("node.platform.arch==x86_64", True),
+        ("node.platform.arch==aarch64", False),
+        ("Node.Labels.zone==z2", False),
+        ("node.ip==10.0.0.2/31", True),
+        ("node.ip!=10.0.0.2/31", False),
+        ("node.ip==nowhere", False),
     ],
 )
 def test_only_nodes_that_fit_are_counted(constraint: str, fits: bool) -> None:

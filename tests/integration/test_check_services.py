@@ -1,0 +1,78 @@
+"""``check`` examines every service that is rolled, and its advice endangers no data."""
+
+from __future__ import annotations
+
+STOP_FIRST = {"Order": "stop-first"}
+NOWHERE = {"Constraints": ["node.labels.none==1"]}
+
+
+def _service(lab, name, **fields):
+    """Create a service without containers: `check` needs only its spec."""
+    lab.service(
+        name, runs=False, placement=NOWHERE, Healthcheck={"Test": ["CMD", "true"]}, **fields
+    )
+
+
+def _warnings(lab):
+    found = {}
+    for finding in lab.json("check")["findings"]:
+        if finding["level"] == "warning":
+            name = finding["where"].removeprefix(lab.prefix)
+            found[name] = found.get(name, "") + finding["message"]
+    return found
+
+
+def test_a_writable_mount_is_never_given_a_second_task(lab):
+    def mounts(**more):
+        return [{"Type": "volume", "Source": "data", "Target": "/data", **more}]
+
+    slot = mounts(Source="data{{.Task.Slot}}")
+    services = {
+        "volume": (1, STOP_FIRST, mounts()),
+        "bind": (1, STOP_FIRST, mounts(Type="bind", Source="/srv")),
+        "anonymous": (1, STOP_FIRST, mounts(Source="")),
+        "readonly": (1, STOP_FIRST, mounts(ReadOnly=True)),
+        "tmpfs": (1, STOP_FIRST, mounts(Type="tmpfs", Source="")),
+        "overlap": (1, {}, mounts()),
+        "slot-overlap": (2, {}, slot),
+        "rollback": (1, STOP_FIRST, mounts()),
+        "twice": (2, STOP_FIRST, mounts()),
+        "slots": (2, STOP_FIRST, slot),
+        "socket": (2, {}, mounts(Type="bind", Source="/run/app.sock")),
+    }
+    for name, (replicas, update, mounted) in services.items():
+        _service(lab, name, replicas=replicas, update=update, Mounts=mounted)
+    lab.swarm.update_service(
+        lab.name("rollback"), lambda spec: spec["RollbackConfig"].update(Order="start-first")
+    )
+    lab.secret("db", {name: {} for name in services})
+    lab.rotate("db")
+    found = _warnings(lab)
+    for name in ("volume", "bind", "anonymous"):
+        assert "start-first" not in found[name]
+        assert "replica" not in found[name]
+        assert "/data" in found[name]
+    for name in ("readonly", "tmpfs"):
+        assert "a second replica or" in found[name]
+    endangered = {name for name, text in found.items() if "risk of data loss" in text}
+    assert endangered == {"overlap", "slot-overlap", "rollback", "twice"}
+    assert "`rollback_config: {order: stop-first}`" in found["rollback"]
+
+
+def test_unlisted_services_whose_tasks_all_stop_at_once_are_reported(lab):
+    lab.secret("db", {})
+    lab.rotate("db")
+    lab.sync()
+    secrets = [(lab.name("db_v1"), "db")]
+    for parallelism in range(4):
+        update = {**STOP_FIRST, "Parallelism": parallelism}
+        _service(lab, f"p{parallelism}", update=update, secrets=secrets)
+    _service(lab, "start-first", update={"Parallelism": 0}, secrets=secrets)
+    _service(lab, "stranger", update=update)
+    lab.service("global", replicas=None, update=STOP_FIRST, secrets=secrets)
+    lab.swarm.wait_running(lab.name("global"), 1)
+    found = _warnings(lab)
+    assert found.keys() == {"p0", "p2", "p3", "global"}
+    assert "with `parallelism: 0` all 2 tasks stop at once" in found["p0"]
+    assert "its one task stops" in found["global"]
+    assert "replica" not in found["global"]
