@@ -34,7 +34,6 @@ from bridge.model.leased import (
     GenerationView,
     Life,
     StaticDocument,
-    StaticRole,
     lease_labels,
 )
 from bridge.model.memory import Memory
@@ -191,9 +190,8 @@ def _with_life(
     document = vault.paths.get(action.source)
     if not isinstance(document, StaticDocument) or action.role not in document.roles:
         return vault
-    period = document.roles[action.role].period
     rotated = timestamp(now) if action.rotate else document.roles[action.role].rotated
-    roles = {**document.roles, action.role: StaticRole(rotated, period)}
+    roles = {**document.roles, action.role: replace(document.roles[action.role], rotated=rotated)}
     return replace(vault, paths={**vault.paths, action.source: StaticDocument(roles)})
 
 

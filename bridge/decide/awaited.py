@@ -87,7 +87,7 @@ def next_held_by(name: str, swarm: SwarmView, plan: Plan) -> str:
     if pause:
         return f"{pause.text}; `{way_to_resume(name, swarm.pauses)}` ends that"
     holds = (h for h in plan.holds if h.secret == name and h.reason in HOLDS_ROTATION)
-    return next((hold.message for hold in holds), "")
+    return next((hold.message for hold in holds if not hold.service), "")
 
 
 def _one(text: str) -> Awaited:

@@ -6,6 +6,7 @@ nothing is read here. The plan is the sum of what the steps conclude.
 
 from __future__ import annotations
 
+from bridge.decide.credentials.expiry import expiry_alarms
 from bridge.decide.credentials.generations import (
     generations_by_name,
     look_after_leases,
@@ -53,5 +54,6 @@ def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -
 
     # 6. In sum: the plan, and how each secret is doing.
     steps = (credentials.decision, wishes.decision, versions.decision, services.decision, upkeep)
-    unmet = Decision(holds=known.unmet)
-    return summarise(total((*steps, unmet)), versions, services, credentials, known)
+    decided = total((*steps, Decision(holds=known.unmet)))
+    decided += expiry_alarms(generations, decided, known)
+    return summarise(decided, versions, services, credentials, known)

@@ -127,9 +127,22 @@ def _conditions(
     ]
     inferred = known.vault.inferred
     conditions, more = show_refusals(conditions, holds, known.swarm, inferred=inferred)
+    conditions = _with_alarms(conditions, holds)
     standing = with_standing(conditions, known.swarm, known.instance)
     paused = _paused(conditions, holds, known)
     return tuple(standing), (*holds, *more, *paused, *_unrecorded(known))
+
+
+def _with_alarms(conditions: Iterable[Condition], holds: Iterable[Hold]) -> list[Condition]:
+    """Report an expiring credential before any other hold; only a failure is worse."""
+    reason = Reason.LEASE_ENDING
+    alarms = {hold.secret: hold.message for hold in holds if hold.reason == reason}
+    return [
+        replace(c, state=State.HELD, reason=reason, message=alarms[c.name])
+        if c.name in alarms and c.state != State.DEGRADED
+        else c
+        for c in conditions
+    ]
 
 
 def _paused(

@@ -148,17 +148,24 @@ class RoleDocument:
     max_ttl: float
 
 
+NEVER_ROTATED = "0001-01-01T00:00:00Z"
+"""Stands for the ``last_vault_rotation`` that Vault omits after ``skip_import_rotation``."""
+
+
 @dataclass(frozen=True, slots=True)
 class StaticRole:
     """A static role of Vault's database engine: one database user, whose password Vault rotates.
 
     Attributes:
-        rotated: Vault's ``last_vault_rotation``, as Vault wrote it.
+        rotated: Vault's ``last_vault_rotation``, as Vault wrote it; or ``NEVER_ROTATED``.
         period: Seconds after which Vault rotates it by itself; 0 where it has a schedule instead.
+        scheduled: When its ``rotation_schedule`` comes next, seconds since the epoch on this
+            machine's clock; None without one. Unlike a period, no rotation postpones that.
     """
 
     rotated: str
     period: float
+    scheduled: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

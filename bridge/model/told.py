@@ -6,7 +6,7 @@ It has versions, times and errors, and never a value, a lease's id or an accesso
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import astuple, dataclass, field, fields
 from typing import Any
 
 from bridge.model.labels import read_source, source_label
@@ -121,7 +121,7 @@ def _write(noun: Document | Unreadable | Fate) -> list[Any]:
         case PathList(paths, denied, requests):
             values = [list(paths), list(denied), requests]
         case StaticDocument(roles):
-            values = [[[name, role.rotated, role.period] for name, role in roles.items()]]
+            values = [[[name, *astuple(role)] for name, role in roles.items()]]
         case _:
             values = _fields_of(noun)
     return [type(noun).__name__, *values]

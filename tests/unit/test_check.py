@@ -64,7 +64,6 @@ def test_a_role_must_outlast_a_roll_and_an_outage(
         (365 * 86400.0, 30 * 86400.0, ""),
         (7 * 86400.0, 30 * 86400.0, "before lease.rotate_every (30d)"),
         (3600.0, None, "too little for two rolls and an outage"),
-        (0.0, 30 * 86400.0, ""),  # a schedule, of which the period is not known
     ],
 )
 def test_vault_must_not_rotate_the_active_role_in_between(

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bridge.decide.credentials.stage import Generation, forced_from
+from bridge.decide.credentials.standby import standby_of
 from bridge.decide.credentials.usable import rolled_back, usable_of
 from bridge.decide.situation import Situation
 from bridge.decide.versions.failing import is_stuck
@@ -56,7 +57,7 @@ class Due:
 def due_of(target: Target, found: Sequence[Generation], known: Situation) -> Due:
     """Return when the next generation is due by itself.
 
-    1. Before the hard end of the one in use, by ``rotate_before``.
+    1. Before the hard end of the one in use, by ``rotate_before``, if the next one lasts longer.
     2. By its age, by ``rotate_every``.
     3. At once where a newer version of ``rotate_on`` asks for it.
     4. After an operator's rollback by none of these: only the end of what is in use overrides it.
@@ -69,7 +70,8 @@ def due_of(target: Target, found: Sequence[Generation], known: Situation) -> Due
     newest, started = usable[0], usable[0].lease.started
     reasons: list[tuple[float, str]] = []
     forced_at, its_end = None, ""
-    if newest.hard_end is not None:
+    standby = standby_of(newest, known)
+    if newest.hard_end is not None and not (standby and standby.futile):
         left = rules.rotate_before * (newest.hard_end - started)
         its_end = f"it ends at {timestamp(newest.hard_end)}"
         reasons.append((newest.hard_end - left, its_end))

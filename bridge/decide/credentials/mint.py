@@ -12,6 +12,7 @@ from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
 from bridge.model.actions import MintGeneration
 from bridge.model.labels import SHAPE, TRIES, VANISHED
+from bridge.model.leased import NEVER_ROTATED, StaticDocument
 from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason
 from bridge.model.timestamps import moment, timestamp
@@ -48,6 +49,9 @@ def mint(
         next(in_use, newest.leased if newest else None),
         vanished=bool(found) and found[0].stage == Stage.VANISHED,
     )
+    document = known.vault.paths.get(secret.source)
+    if newest is None and isinstance(document, StaticDocument):
+        role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history(newest, reason, known)}
     labels |= _asked(target, newest, reason, known)
     return MintGeneration(
@@ -64,6 +68,17 @@ def mint(
         precheck=secret.precheck,
         untried=bool(found) and not any(_lasts(generation, known) for generation in found),
     )
+
+
+def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
+    """Return the static role of the first generation, and whether it is rotated for that.
+
+    Vault may not know the password of a role that it never rotated, and services may use it. A pair
+    begins with its second role then.
+    """
+    never = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
+    second = next((name for name in document.roles if name != first), None)
+    return (second, second in never) if second and first in never else (first, False)
 
 
 def _is_left(mirror: Mirror, known: Situation) -> bool:

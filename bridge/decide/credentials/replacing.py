@@ -16,7 +16,8 @@ from dataclasses import replace
 from bridge.decide.credentials.due import Due, asks_again, due_of
 from bridge.decide.credentials.mint import VANISHED_WITHIN, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
+from bridge.decide.credentials.standby import standby_of
+from bridge.decide.credentials.usable import failed, is_suspect, rolled_back, usable_of
 from bridge.decide.situation import Situation
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.target import Target
@@ -65,7 +66,23 @@ def with_mint(
         return target
     if isinstance(answer, Hold):
         return replace(target, hold=answer)
-    return replace(target, create=mint(target, found, *answer, known))
+    return _issued(target, found, *answer, known)
+
+
+def _issued(
+    target: Target, found: Sequence[Generation], reason: Reason, why: str, known: Situation
+) -> Target:
+    """Return the target with a new generation, unless Vault is about to rotate its static role."""
+    create, used = mint(target, found, reason, why, known), usable_of(found)
+    standby = standby_of(used[0], known) if used and create.rotate else None
+    if standby is None or not standby.imminent:
+        return replace(target, create=create)
+    message = (
+        f"a new generation waits until Vault has rotated {standby.role} by its schedule, at"
+        f" {timestamp(standby.at)}"
+    )
+    hold = Hold(secret=create.secret, reason=Reason.WAITING_FOR_TURN, message=message, waits=True)
+    return replace(target, hold=hold)
 
 
 def _answer(
@@ -326,6 +343,5 @@ def with_company(
         if due.at is None or due.open or paused or closed or due.at > now + rollout.timeout:
             continue
         why = f"{due.why}; a service of its is rolled now anyhow"
-        create = mint(target, found, Reason.ROTATION_DUE, why, known)
-        targets[place] = replace(target, create=create)
+        targets[place] = _issued(target, found, Reason.ROTATION_DUE, why, known)
     return targets

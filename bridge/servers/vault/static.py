@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from math import inf
 from urllib.parse import quote
 
+from bridge.clock import Clock
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
-from bridge.model.leased import StaticDocument, StaticRole
+from bridge.model.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.reasons import Reason
 from bridge.model.timestamps import instant
 from bridge.servers.vault.http import Answer, Json
@@ -37,25 +39,55 @@ class Statics:
 
     def __init__(self, session: Session) -> None:
         self._session = session
+        self._clock = Clock()
+        self._deadlines: dict[tuple[str, str], tuple[Json, float]] = {}
+        """By mount and role: the role as it was read, and its next scheduled rotation."""
 
     def roles(self, source: StaticRoles, *, patient: bool = True) -> StaticDocument:
-        """Read when each role was rotated; no password is read."""
+        """Read when each role was rotated."""
         return StaticDocument(
             {role: self.role(source, role, patient=patient) for role in source.roles}
         )
 
     def role(self, source: StaticRoles, role: str, *, patient: bool = True) -> StaticRole:
-        """Read when one role was rotated, and how often Vault rotates it by itself."""
-        place = f"{quote(source.mount)}/static-roles/{quote(role)}"
+        """Read when one role was rotated, and when Vault rotates it by itself."""
+        data = self.definition(source, role, patient=patient)
         try:
-            data = data_of(self._session.read(place, patient=patient))
-            rotated, period = str(data["last_vault_rotation"]), data.get("rotation_period")
-            instant(rotated)
-            return StaticRole(rotated, float(period or 0))
-        except Answer as error:
-            raise _refusal(error, source, role, f"{source.mount}/static-roles/{role}") from None
+            scheduled = self._scheduled(source, role, data, patient=patient)
+            return StaticRole(_rotated(data), float(data.get("rotation_period") or 0), scheduled)
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
+
+    def definition(self, source: StaticRoles, role: str, *, patient: bool = True) -> Json:
+        """Read a role as it was written, with its statements."""
+        return self._read(source, "static-roles", role, patient=patient)
+
+    def _scheduled(
+        self, source: StaticRoles, role: str, data: Json, *, patient: bool
+    ) -> float | None:
+        """Return when a role's schedule comes next; None without one.
+
+        Vault gives the ``ttl`` only with the password, so it is read once for each state of the
+        role. A time that has passed stays: Vault retries until ``rotation_window`` closes, while
+        its ``ttl`` already counts to the time after.
+        """
+        if not data.get("rotation_schedule"):
+            return None
+        if self._clock.follow():
+            self._deadlines.clear()
+        known, deadline = self._deadlines.get((source.mount, role), (None, 0.0))
+        now = self._clock()
+        if known != data or now > deadline + (data.get("rotation_window") or inf):
+            deadline = now + float(self._read(source, "static-creds", role, patient=patient)["ttl"])
+            self._deadlines[source.mount, role] = data, deadline
+        return deadline
+
+    def _read(self, source: StaticRoles, what: str, role: str, *, patient: bool = True) -> Json:
+        place = f"{source.mount}/{what}/{role}"
+        try:
+            return data_of(self._session.read(quote(place), patient=patient))
+        except Answer as error:
+            raise _refusal(error, source, role, place) from None
 
     def rotate(self, source: StaticRoles, role: str) -> None:
         """Give a role a new password; the former one is refused at once.
@@ -71,17 +103,21 @@ class Statics:
 
     def password(self, source: StaticRoles, role: str) -> Password:
         """Read a role's present password."""
-        place = f"{source.mount}/static-creds/{role}"
+        data = self._read(source, "static-creds", role)
         try:
-            data = data_of(self._session.read(f"{quote(source.mount)}/static-creds/{quote(role)}"))
-            rotated = str(data["last_vault_rotation"])
-            instant(rotated)
-            fields = {key: data[key] for key in ("username", "password")}
-        except Answer as error:
-            raise _refusal(error, source, role, place) from None
+            rotated = _rotated(data)
+            if rotated != NEVER_ROTATED:
+                return Password({key: data[key] for key in ("username", "password")}, rotated)
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
-        return Password(fields, rotated)
+        raise VaultRefused(Reason.VAULT_REFUSED, source.never_rotated(role))
+
+
+def _rotated(data: Json) -> str:
+    """Return when a role was rotated. Raises ``ValueError`` if the answer describes no role."""
+    rotated = str(data.get("last_vault_rotation") or (NEVER_ROTATED if "username" in data else ""))
+    instant(rotated)
+    return rotated
 
 
 _UNKNOWN = re.compile("no static role|unknown role")

@@ -103,8 +103,8 @@ class StaticRoles(Source):
            the password, or Vault was restored.
         3. Vault reports a later one: the password has ended.
 
-        Vault rotates a role by itself after its period. If a service has a second role to go to,
-        that is a hard end, before which it must be rolled.
+        Vault rotates a role by itself, by period or schedule. If a service has a second role to go
+        to, that is a hard end, before which it must be rolled.
         """
         leased, unknown = mirror.leased, None
         name = leased.role if leased else ""
@@ -120,11 +120,20 @@ class StaticRoles(Source):
         elif rotated < created:
             words = f"Vault says that {name} was last rotated before {mirror.docker_name}"
             unknown = Unknown(Reason.VERSION_WENT_BACK, f"{words}: was it restored?")
-        ends = started + (role.period or _NEVER)
+        deadline = started + role.period if role.period else role.scheduled
+        ends = deadline or started + _NEVER
         life = Life(started=started, ends=ends, granted=ends - started, renewed=True)
         over = rotated > created  # 3
-        hard_end = ends if role.period and len(self.roles) > 1 else None
+        hard_end = deadline if len(self.roles) > 1 else None
         return CredentialState(None if over else life, hard_end, over, unknown)
+
+    def never_rotated(self, role: str) -> str:
+        """Return what to do about a role that was imported without a rotation."""
+        return (
+            f"Vault has never rotated {role}, so its password is not one of Vault's:"
+            f" `vault write -f {self.mount}/rotate-role/{role}` sets one, and locks out whatever"
+            " still uses the present one"
+        )
 
     def holds_role(self, role: str) -> bool:
         """Return whether a role is one of them."""

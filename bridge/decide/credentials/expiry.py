@@ -1,0 +1,87 @@
+"""Which services will still be on a credential when it expires?
+
+The alarm (``LeaseEnding``) comes the earlier, the surer that is:
+
+1. Something holds the service that only an operator can lift: once half of ``lease.rotate_before``
+   is left, and at the latest when the expiry forces rollouts.
+2. It has not moved for any other reason: once half of the time for forced rollouts is left.
+3. It is held on a credential that has expired: at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from bridge.decide.credentials.stage import Generation, Stage, forced_from
+from bridge.decide.credentials.standby import standby_of
+from bridge.decide.decision import NOTHING, Decision, total
+from bridge.decide.situation import Situation
+from bridge.model.actions import RollService
+from bridge.model.conditions import Hold
+from bridge.model.desired import LeaseRules
+from bridge.model.reasons import Reason
+from bridge.model.timestamps import timestamp
+
+_YIELD_TO_EXPIRY = frozenset(
+    (Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.DRIFTED, Reason.WAITING_FOR_WAVE)
+)
+_EXPIRED = frozenset((Stage.VANISHED, Stage.RETIRING, Stage.ENDED))
+_ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
+
+
+def expiry_alarms(
+    generations: Mapping[str, Sequence[Generation]], decided: Decision, known: Situation
+) -> Decision:
+    """Return an alarm for each service that the rest of the cycle's decision leaves in danger."""
+    if not generations:
+        return NOTHING
+    raised = {hold.secret for hold in decided.holds if hold.reason in _ALARMS}
+    causes = _causes(decided.holds)
+    rules = {secret.name: secret.lease for secret in known.desired.secrets}
+    rolls = (chain[-1] for chain in decided.chains if isinstance(chain[-1], RollService))
+    moving = {(swap.secret, roll.service_id) for roll in rolls for swap in roll.swaps}
+    return total(
+        _alarm(generation, service.name, causes, rules.get(name, LeaseRules()), known)
+        for name, found in generations.items()
+        if name not in raised
+        for generation in found
+        for service in known.swarm.services_by_secret.get(generation.mirror.id, ())
+        if (name, service.id) not in moving
+    )
+
+
+def _causes(holds: Iterable[Hold]) -> dict[tuple[str, str], str]:
+    """Return the reasons of holds that neither time nor an expiry lifts, by secret and service."""
+    return {
+        (hold.secret, hold.service): f"it is held ({hold.reason})"
+        for hold in holds
+        if not hold.waits and hold.reason not in _YIELD_TO_EXPIRY
+    }
+
+
+def _alarm(
+    found: Generation,
+    service: str,
+    causes: Mapping[tuple[str, str], str],
+    rules: LeaseRules,
+    known: Situation,
+) -> Decision:
+    mirror, standby = found.mirror, standby_of(found, known)
+    cause = causes.get((mirror.secret, service)) or causes.get((mirror.secret, ""))
+    if standby and standby.collides:
+        cause = f"Vault rotates {standby.role} at the same time: give both a long `rotation_period`"
+    forced = forced_from(found, known.rollout.timeout)
+    if forced and found.hard_end and found.lease:
+        end, when = found.hard_end, f"expires at {timestamp(found.hard_end)}"
+        early = min(forced, end - rules.rotate_before * (end - found.lease.started) / 2)
+        at = early if cause else (forced + end) / 2  # 1, 2
+    elif cause and mirror.leased and found.stage in _EXPIRED:  # 3
+        at, when = known.now, "has expired or was revoked"
+    else:
+        return NOTHING
+    if known.now < at:
+        return Decision(wake=(at,))
+    message = f"the credential of {mirror.docker_name} {when}, and {service} still has it"
+    message += f"; {cause}" if cause else ""
+    alarm = Hold(secret=mirror.secret, reason=Reason.LEASE_ENDING, message=message, service=service)
+    return Decision(holds=(alarm,))
