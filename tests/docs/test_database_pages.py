@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
+import psycopg
 import pytest
 from psycopg.sql import SQL, Identifier
 
@@ -109,7 +110,12 @@ def test_rotate_static_roles(quick: Scene, clean: Postgres) -> None:
     former = reader.credential()
     assert former[0] == "billing_a"
     assert reader.can_login(former)
-    said = reader.follow(script_of(_STATIC, last))
+    assert "connections open" not in said
+    login = {"user": former[0], "password": former[1], "dbname": "billing"}
+    with psycopg.connect(host=clean.host, port=clean.port, autocommit=True, **login) as connection:
+        said = reader.follow(script_of(_STATIC, last))
+        with pytest.raises(psycopg.OperationalError):
+            connection.execute("select 1")
     assert "billing_db v2: static role billing_b; user billing_b" in said
     assert not reader.can_login(former)
     assert reader.credential()[0] == "billing_b"

@@ -1,8 +1,10 @@
-"""Checks whether the leases of a role last long enough for a roll and an outage."""
+"""Checks a dynamic role: how long its leases last, and what their revocation leaves behind."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from bridge.decide.credentials.keep import RENEW_AT
 from bridge.errors import Exit
@@ -11,13 +13,47 @@ from bridge.model.findings import Finding, Level
 from bridge.model.leased import RoleDocument
 from bridge.model.source import Source
 from bridge.sources.lives import OUTAGE, span
+from bridge.sources.logins import TERMINATE, closes_connections, sql_of
+
+_MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
+_POSTGRESQL = re.compile(
+    r'CREATE\s+(ROLE|USER)\s+"?\{\{[^;]*(PASSWORD\s+\'|\sLOGIN\s*;)', re.IGNORECASE
+)
 
 
-def check_role(source: Source, role: RoleDocument, desired: Desired) -> Iterator[Finding]:
+def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
+    """Report a role whose revocation leaves the user's connections open.
+
+    The bridge may not read which plugin a role uses, so the creation statements tell the database.
+    """
+    if closes_connections(role.get("revocation_statements")):
+        return
+    creation = sql_of(role.get("creation_statements"))
+    if _MYSQL.search(creation):
+        remedy = "call a procedure that runs `KILL` for them in the role's `revocation_statements`"
+    elif _POSTGRESQL.search(creation):
+        remedy = f"let the role's `revocation_statements` run `{TERMINATE}` and then drop the user"
+    else:
+        message = f"not checked: whether revoking a lease of {source} closes its open connections"
+        yield Finding(Level.NOTE, where, message)
+        return
+    message = (
+        f"revoking a lease of {source} leaves its connections open, and they may still read and"
+        f" write: {remedy}"
+    )
+    yield Finding(Level.WARNING, where, message)
+
+
+def check_role(
+    source: Source, role: RoleDocument, desired: Desired, cap: str = ""
+) -> Iterator[Finding]:
     """Report whether a role's leases last long enough for a roll and an outage.
 
     A lease is renewed when two thirds of it are left, so at least that much is always left. It is
     not known when a pipeline creates a new one, so there only the whole duration is judged.
+
+    Args:
+        cap: What limits the leases besides the role, as the end of a message.
     """
     timeout = desired.rollout.timeout
     for secret in desired.secrets:
@@ -34,18 +70,18 @@ def check_role(source: Source, role: RoleDocument, desired: Desired) -> Iterator
                 f" a roll (rollout.timeout, {span(timeout)}) and an outage ({span(OUTAGE)}): set"
                 f" the role's `default_ttl` to {span(least)} or more"
             )
-            yield Finding(Level.ERROR, where, message, Exit.HELD)
+            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
         elif left < 2 * timeout and not pipeline:
             message = (
                 f"a new generation is made when {span(left)} of {span(role.max_ttl)} are left"
                 f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
                 " the role's `max_ttl` higher, or `rotate_before`"
             )
-            yield Finding(Level.ERROR, where, message, Exit.HELD)
+            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
         else:
             message = (
                 f"{source} gives {span(role.default_ttl)} at a time, {span(role.max_ttl)} at most"
             )
             if pipeline:
                 message += ": the pipeline must write a new version before that"
-            yield Finding(Level.OK, where, message)
+            yield Finding(Level.OK, where, message + cap)

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.actions import MintGeneration
 from bridge.model.desired import Desired
-from bridge.model.findings import Finding
+from bridge.model.findings import Finding, Level
 from bridge.model.leased import RoleDocument, lease_labels
 from bridge.model.rule import Rule
 from bridge.model.source import Source
 from bridge.model.vault_view import Document
-from bridge.sources.database.checks import check_role
+from bridge.sources.database.checks import check_revocation, check_role
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kind import InUse, Kind, NewCredential, Prepared
+from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
+from bridge.sources.lives import span
+from bridge.sources.logins import check_whole_login
 from bridge.sources.mistakes import Mistakes, mapping, of_credential
 
 if TYPE_CHECKING:
@@ -90,7 +95,41 @@ class Database(Kind[DatabaseRole, DatabaseSection]):
     def check(
         self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
-        """Report whether its leases last long enough for a roll and an outage."""
-        del vault, now
-        if isinstance(seen, RoleDocument):
-            yield from check_role(source, seen, desired)
+        """Report on the lifetime and revocation of its leases, and on secrets with half a login."""
+        del now
+        if not isinstance(seen, RoleDocument):
+            return
+        yield from check_whole_login(source, desired)
+        try:
+            definition = vault.leases.roles.definition(source)
+            limit, setting = min(
+                _limits(vault, source), key=itemgetter(0), default=(seen.max_ttl, "")
+            )
+        except VaultError as error:
+            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+            return
+        cap = ""
+        if setting and limit <= seen.max_ttl:
+            seen = RoleDocument(min(seen.default_ttl, limit), limit)
+            cap = f"; {setting} limits them to {span(limit)}, whatever the role says"
+        yield from check_role(source, seen, desired, cap)
+        yield from check_revocation(source, definition, keys_of(source, desired) or str(source))
+
+
+def _limits(vault: Vault, source: DatabaseRole) -> list[tuple[float, str]]:
+    """Return the seconds to which other settings limit a role's leases, each with the setting.
+
+    A lease is revoked with its custody token, so the limits of that token count too.
+    """
+    roles, tuned = vault.leases.roles, "`max_lease_ttl` of the mount {}/ (or of the server)"
+    mount = roles.mount(f"{source.mount}/roles/{source.role}")
+    limits = [(mount.max_ttl, tuned.format(source.mount))]
+    with suppress(VaultRefused):  # reported with the token role
+        if token := vault.leases.has_token_role and vault.leases.token_role():
+            explicit = float(token.get("token_explicit_max_ttl") or 0)
+            limits.append((explicit, "`token_explicit_max_ttl` of the custody's token role"))
+            if not token.get("token_period"):
+                limits.append(
+                    (roles.mount("auth/token/create").max_ttl, tuned.format("auth/token"))
+                )
+    return [limit for limit in limits if limit[0]]

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 
-from bridge.errors import VaultUnreachable
+from bridge.errors import Exit, VaultError, VaultUnreachable
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath, without_slashes
 from bridge.model.actions import MintGeneration
 from bridge.model.desired import Desired
-from bridge.model.findings import Finding
+from bridge.model.findings import Finding, Level
 from bridge.model.labels import ROLE
 from bridge.model.leased import Leased, StaticDocument
 from bridge.model.rule import Rule
@@ -22,6 +22,7 @@ from bridge.model.timestamps import instant
 from bridge.model.vault_view import Document
 from bridge.sources.grants import check_rules
 from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
+from bridge.sources.logins import TERMINATE, check_whole_login, closes_connections
 from bridge.sources.mistakes import Mistakes, mapping, of_credential
 from bridge.sources.static.checks import check_static
 from bridge.sources.static.source import StaticRoles
@@ -79,7 +80,7 @@ class Static(Kind[StaticRoles, StaticSection]):
                     yield ("secrets", name, "static", "roles"), message
 
     def look(self, vault: Vault, source: StaticRoles, *, patient: bool) -> Document:
-        """Return when each role was rotated; no password is read."""
+        """Return when each role was rotated, and when Vault rotates it next."""
         return vault.statics.roles(source, patient=patient)
 
     def prepare(
@@ -137,6 +138,28 @@ class Static(Kind[StaticRoles, StaticSection]):
         if isinstance(seen, StaticDocument):
             yield from check_static(source, seen, desired)
             yield from check_rules(vault, keys_of(source, desired), self.rules(source))
+        if len(source.roles) > 1:
+            yield from check_whole_login(source, desired)
+            yield from _check_connections(vault, source, keys_of(source, desired))
+
+
+def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterator[Finding]:
+    """Report roles of a pair whose rotation, which revokes a password, closes no connection."""
+    try:
+        roles = {role: vault.statics.definition(source, role) for role in source.roles}
+    except VaultError as error:
+        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+        return
+    names = [
+        n for n, role in roles.items() if not closes_connections(role.get("rotation_statements"))
+    ]
+    if names:
+        message = (
+            f"rotating {' or '.join(names)} leaves its connections open, and they may still read"
+            " and write: let `rotation_statements` set the password and then close them, in"
+            f" PostgreSQL with `{TERMINATE}`"
+        )
+        yield Finding(Level.WARNING, where, message)
 
 
 def _roles(secret: Mapping[str, Any]) -> tuple[str, list[str]]:

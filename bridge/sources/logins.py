@@ -1,0 +1,67 @@
+"""Checks that dynamic and static roles share: can services log in, and are they logged out?"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Iterable, Iterator
+
+from bridge.errors import ContentRefused, Exit
+from bridge.model.desired import Desired, DesiredSecret
+from bridge.model.findings import Finding, Level
+from bridge.model.source import Source
+
+_COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
+_TERMINATES = re.compile(r"(\b|_)(kill|terminate|disconnect)", re.IGNORECASE)
+
+TERMINATE = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
+
+
+def sql_of(statements: Iterable[str] | None) -> str:
+    """Return a role's statements as one text without comments; Vault accepts them in base64 too."""
+    return _COMMENT.sub("", "\n".join(map(_decoded, statements or ())))
+
+
+def _decoded(statement: str) -> str:
+    try:
+        return base64.b64decode(statement.strip(), validate=True).decode()
+    except ValueError:
+        return statement
+
+
+def closes_connections(statements: Iterable[str] | None) -> bool:
+    """Return whether statements, or a procedure that they name, appear to close connections."""
+    return bool(_TERMINATES.search(sql_of(statements)))
+
+
+def check_whole_login(source: Source, desired: Desired) -> Iterator[Finding]:
+    """Report secrets with half a login, for a source whose user changes with each generation."""
+    secrets = [secret for secret in desired.secrets if secret.source == source]
+    halves = {secret.name: field for secret in secrets if (field := _omitted(secret))}
+    if not halves:
+        return
+    lacks = " and ".join(f"{name} lacks the {field}" for name, field in halves.items())
+    why = f"each rotation of {source} changes both username and password"
+    if len(secrets) > 1:
+        names = " and ".join(secret.name for secret in secrets)
+        why = f"{names} each get a different database user from {source}"
+    message = (
+        f"{lacks}, but {why}, so logins fail: put both into one secret, with `format: json` or one"
+        " template"
+    )
+    yield Finding(Level.ERROR, ", ".join(f"secrets.{name}" for name in halves), message, Exit.HELD)
+
+
+def _omitted(secret: DesiredSecret) -> str:
+    """Return a field that has no effect on the secret's content; empty if both have."""
+    template = secret.content.template
+    if template is None:
+        return ""
+    from bridge.model.content.template import fill  # noqa: PLC0415 - jinja2 is slow to import
+
+    login = {"username": "u", "password": "p"}
+    try:
+        content = fill(template, login)
+        return next((key for key in login if fill(template, {**login, key: "x"}) == content), "")
+    except ContentRefused:
+        return ""  # reported when the configuration is loaded
