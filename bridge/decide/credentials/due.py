@@ -13,6 +13,7 @@ from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.target import Target
 from bridge.model.asked_in_vault import Request
 from bridge.model.mirror import Mirror
+from bridge.model.swarm_view import SwarmView
 from bridge.model.timestamps import instant, timestamp
 from bridge.model.vault_view import KvDocument, VaultView
 from bridge.model.window import Window, opening_of
@@ -115,6 +116,12 @@ def _asked_since(mirror: Mirror) -> float:
     return mirror.created if mirror.created - created > A_WHILE else created
 
 
+def _only_jobs_have(mirror: Mirror, swarm: SwarmView) -> bool:
+    users = swarm.services_by_secret.get(mirror.id, ())
+    jobs = (service.reruns and not mirror.open_record(service.id) for service in users)
+    return bool(users) and all(jobs) and mirror.id not in swarm.back_ids
+
+
 def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Situation) -> bool:
     """Return whether the change to the newest generation is not over yet.
 
@@ -124,14 +131,17 @@ def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Situatio
     2. A service that is ill on a good one stays on the former, which keeps no other from the next.
     3. Nor does one that only tasks on nodes that are down still have: they may be down for long.
        But a static pair has no third user.
+    4. Jobs are never rolled and prove nothing, so nothing waits for them either.
     """
     swarm, newest = known.swarm, usable[0].mirror
     former = [g.mirror for g in usable[1:]]
+    if newest.identity.source.has_lease:  # 4
+        former = [mirror for mirror in former if not _only_jobs_have(mirror, swarm)]
     if not newest.good:  # 1
         if is_stuck(newest, former, swarm, known.now):
             return False
         proving = bool(target.secret.services) and not swarm.is_at_rest(newest.id)
-        return bool(former) or proving
+        return bool(former) or (proving and not _only_jobs_have(newest, swarm))
     if newest.asides:  # 2
         return False
     if newest.identity.source.has_lease:  # 3

@@ -8,7 +8,15 @@ from bridge.model.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.reasons import Reason, State
 from bridge.model.service import Kind
 from bridge.model.timestamps import timestamp
-from tests.support.builders import NOW, service_of, world_of
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    generation_secret,
+    leased,
+    leased_world,
+    service_of,
+    world_of,
+)
 from tests.unit.decide.credentials.test_static import (
     DAY,
     PAIR,
@@ -79,6 +87,15 @@ def test_a_held_job_raises_the_alarm_hours_before_the_expiry_and_after_it(a, ala
     )
     assert alarms(plan) == ["job"] * alarm
     assert plan.conditions[0].reason == (Reason.LEASE_ENDING if alarm else Reason.WOULD_RERUN)
+
+
+def test_a_finished_migration_delays_no_rotation_of_a_dynamic_role():
+    desired = desired_of(secrets=[leased("migrate", rotate_every=50.0)])
+    migrate = service_of("migrate", "db_v1", completed=True)
+    alone = leased_world([generation_secret(1, good=False)], [migrate])
+    behind = leased_world(map(generation_secret, (1, 2)), [migrate, service_of("api", "db_v2")])
+    for seen in (alone, behind):
+        assert [reason for *_, reason in mints(planned(seen, desired))] == [Reason.ROTATION_DUE]
 
 
 NEVER = StaticRole(NEVER_ROTATED, YEAR)
