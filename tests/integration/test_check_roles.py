@@ -31,6 +31,11 @@ def test_the_smallest_limit_is_the_lifetime(lab, database, leased_database):
     assert lease.hard_end == pytest.approx(lease.lease_ends, abs=5)
 
 
+def test_the_servers_own_limit_counts_without_a_tuned_mount(lab, leased_database):
+    leased_database(services=(), default_ttl="9000h", max_ttl="9000h", custody=False)
+    assert "gives 32d at a time, 32d at most" in lab.cli("check")
+
+
 def test_username_and_password_in_two_secrets_are_an_error(lab, database, leased_database):
     leased_database(services=(), default_ttl="1h")
     role = {"mount": database.mount, "role": "app"}

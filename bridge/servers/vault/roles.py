@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from urllib.parse import quote
 
-from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.leased import RoleDocument
 from bridge.model.reasons import Reason
 from bridge.servers.vault.http import Answer, Json
@@ -20,6 +21,7 @@ class Roles:
 
     def __init__(self, session: Session) -> None:
         self._session = session
+        self._mounts: dict[str, RoleDocument] = {}
 
     def definition(self, role: DatabaseRole, *, patient: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
@@ -35,6 +37,8 @@ class Roles:
     def lifetimes(self, role: DatabaseRole, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs that Vault applies: it caps those of the role at the mount's maximum."""
         data = self.definition(role, patient=patient)
+        if "default_ttl" not in data:
+            raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
         mount = self.mount(f"{role.mount}/roles/{role.role}", patient=patient)
         try:
             default, longest = float(data["default_ttl"]), float(data["max_ttl"])
@@ -44,15 +48,23 @@ class Roles:
         longest = min(filter(None, (longest, mount.max_ttl)), default=VAULTS_OWN_MAX)
         return RoleDocument(min(default or mount.default_ttl or VAULTS_OWN_MAX, longest), longest)
 
+    def max_lease_ttl(self, mount: str, below: str) -> float:
+        """Read the maximum that applies to a mount, also on OpenBao; 0 if that is not granted."""
+        with suppress(Answer, NotVault, KeyError, TypeError, ValueError):
+            return self.mount(f"{mount}/{below}").max_ttl or float(
+                data_of(self._session.read(f"sys/mounts/{quote(mount)}/tune"))["max_lease_ttl"]
+            )
+        return 0.0
+
     def mount(self, path: str, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs of the mount that serves a path; 0 where Vault does not tell.
 
-        Vault reports the server's own TTLs for a mount that is not tuned. Any right below the mount
-        includes this request.
+        For a mount that is not tuned, Vault reports the server's TTLs and OpenBao 0. Any right
+        below the mount includes this request. If a gateway blocks it, the last answer counts.
         """
-        try:
+        with suppress(Answer, NotVault, KeyError, TypeError, ValueError):
             answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
             config = data_of(answer)["config"]
-            return RoleDocument(float(config["default_lease_ttl"]), float(config["max_lease_ttl"]))
-        except (Answer, KeyError, TypeError, ValueError):
-            return RoleDocument(0.0, 0.0)
+            default, longest = config["default_lease_ttl"], config["max_lease_ttl"]
+            self._mounts[path] = RoleDocument(float(default), float(longest))
+        return self._mounts.get(path, RoleDocument(0.0, 0.0))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from operator import itemgetter
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from bridge.errors import Exit, VaultError, VaultRefused
@@ -12,7 +11,7 @@ from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.actions import MintGeneration
 from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
+from bridge.model.findings import Finding, Level, to_grant
 from bridge.model.leased import RoleDocument, lease_labels
 from bridge.model.rule import Rule
 from bridge.model.source import Source
@@ -86,7 +85,7 @@ class Database(Kind[DatabaseRole, DatabaseSection]):
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
         place = f"{source.mount}/roles/{source.role}"
-        return (Rule(place, ("read",), "see how long its credentials live"),)
+        return (Rule(place, ("read",), "see how long its credentials live"), _tune_rule(source))
 
     def custody_rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for a custody token: only to create a credential."""
@@ -102,34 +101,39 @@ class Database(Kind[DatabaseRole, DatabaseSection]):
         yield from check_whole_login(source, desired)
         try:
             definition = vault.leases.roles.definition(source)
-            limit, setting = min(
-                _limits(vault, source), key=itemgetter(0), default=(seen.max_ttl, "")
-            )
+            limits = _limits(vault, source)
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
-        cap = ""
-        if setting and limit <= seen.max_ttl:
-            seen = RoleDocument(min(seen.default_ttl, limit), limit)
-            cap = f"; {setting} limits them to {span(limit)}, whatever the role says"
+        where, cap = keys_of(source, desired) or str(source), ""
+        for limit, setting in reversed(limits):
+            if not limit:
+                message = f"leases may be shorter, since the bridge may not read {setting}"
+                yield Finding(Level.WARNING, where, message + to_grant(_tune_rule(source)))
+            elif limit <= seen.max_ttl:
+                seen = RoleDocument(min(seen.default_ttl, limit), limit)
+                cap = f"; {setting} limits leases to {span(limit)}, whatever the role says"
         yield from check_role(source, seen, desired, cap)
-        yield from check_revocation(source, definition, keys_of(source, desired) or str(source))
+        yield from check_revocation(source, definition, where)
+
+
+def _tune_rule(source: DatabaseRole) -> Rule:
+    return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "see the mount's limit for leases")
 
 
 def _limits(vault: Vault, source: DatabaseRole) -> list[tuple[float, str]]:
-    """Return the seconds to which other settings limit a role's leases, each with the setting.
+    """Return the seconds to which other settings limit a role's leases (0: unknown), and which.
 
     A lease is revoked with its custody token, so the limits of that token count too.
     """
     roles, tuned = vault.leases.roles, "`max_lease_ttl` of the mount {}/ (or of the server)"
-    mount = roles.mount(f"{source.mount}/roles/{source.role}")
-    limits = [(mount.max_ttl, tuned.format(source.mount))]
+    mount = roles.max_lease_ttl(source.mount, f"roles/{source.role}")
+    limits = [(mount, tuned.format(source.mount))]
     with suppress(VaultRefused):  # reported with the token role
-        if token := vault.leases.has_token_role and vault.leases.token_role():
-            explicit = float(token.get("token_explicit_max_ttl") or 0)
+        token = (vault.leases.token_role() if vault.leases.has_token_role else None) or {}
+        if explicit := token.get("token_explicit_max_ttl"):
             limits.append((explicit, "`token_explicit_max_ttl` of the custody's token role"))
-            if not token.get("token_period"):
-                limits.append(
-                    (roles.mount("auth/token/create").max_ttl, tuned.format("auth/token"))
-                )
-    return [limit for limit in limits if limit[0]]
+        capped = token and not token.get("token_period")
+        if capped and (longest := roles.mount("auth/token/create").max_ttl):
+            limits.append((longest, tuned.format("auth/token")))
+    return limits
