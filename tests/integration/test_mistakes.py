@@ -198,7 +198,7 @@ MISTAKES = {
         _worker,
         "is not a swarm manager",
         _FILE + "{n}: docker: ",
-        "run `docker swarm init`, or set `docker.host` to a manager",
+        "`docker node promote`, or set `docker.host` to a manager",
         4,
     ),
 }

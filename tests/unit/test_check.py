@@ -10,9 +10,9 @@ import pytest
 
 from bridge.check import check
 from bridge.check.lease_roles import token_role_faults
-from bridge.check.swarm import check_asked
+from bridge.check.swarm import _must_be_a_manager, check_asked
 from bridge.check.vault import check_vault
-from bridge.errors import Exit
+from bridge.errors import Exit, SwarmUnreachable
 from bridge.model.conditions import Hold
 from bridge.model.desired import KvLease, Rollout
 from bridge.model.findings import Finding, Level
@@ -229,3 +229,17 @@ def test_each_label_that_gets_nothing_is_named() -> None:
     ]
     found = [finding.where for finding in check_asked(desired_of(), holds)]
     assert found == ["web, label vault-bridge.shop_db", "web, label vault-bridge.shop_key"]
+
+
+@pytest.mark.parametrize(
+    ("state", "words"),
+    [
+        ("inactive", "swarm init"),
+        ("locked", "swarm unlock"),
+        ("pending", "wait"),
+        ("error", "x509"),
+    ],
+)
+def test_each_state_of_an_engine_that_is_no_manager_has_its_remedy(state, words):
+    with pytest.raises(SwarmUnreachable, match=words):
+        _must_be_a_manager({"Swarm": {"LocalNodeState": state, "Error": "x509"}}, "here")
