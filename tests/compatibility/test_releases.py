@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from bridge.config import load
 from bridge.model.plan_file import PlanFile
 from tests.compatibility.stored import values_of, view_of
 from tests.compatibility.story import json_keys
@@ -59,3 +60,10 @@ def test_the_evidence_verifies_with_all_its_records(lab):
 def test_the_plan_file_opens_whole():
     text = (RELEASES / "522fd98/plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
+
+
+def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
+    assert (
+        load(str(RELEASES / "522fd98/bridge.yaml"), {}).desired.digest
+        == "3c98e40f4e7968e7d4d6d66e986aba13"
+    )
