@@ -20,7 +20,7 @@ ROTATIONS = 3
 @click.command()
 @click.option("--shell", is_flag=True, help="Open a shell on the servers in place of the story.")
 def main(*, shell: bool) -> None:
-    """Show three rotations; the exit code is 0 where every container was seen to read each."""
+    """Show three rotations and a rollback; exit with 0 only if the containers confirm each."""
     console = Console(highlight=False)
     problems = missing(engine=not os.environ.get("DOCKER_HOST"))
     if problems:
@@ -51,6 +51,7 @@ def _story(scene: Scene, console: Console) -> int:
     story = Story(scene=scene, console=console)
     for number in range(1, ROTATIONS + 1):
         story.rotate(number)
+    story.fail(ROTATIONS + 2)
     story.close()
     return 0 if story.complete else 1
 

@@ -157,9 +157,7 @@ class Scene:
         vault.mount_kv(MOUNT)
         configuration = self.folder / "login.yaml"
         configuration.write_text(_LOGIN)
-        found = load(str(configuration), {})
-        for write in writes(found.desired, found.settings.vault):
-            vault.put(write.path, **dict(write.fields))
+        self._grant(configuration)
         role = "auth/approle/role/swarm-bridge"
         for name, value in (
             ("role_id", vault.get(f"{role}/role-id")["role_id"]),
@@ -169,6 +167,12 @@ class Scene:
             file.touch(0o600)
             file.write_text(value)
         configuration.unlink()
+
+    def _grant(self, configuration: Path, only: str = "") -> None:
+        found = load(str(configuration), {})
+        for write in writes(found.desired, found.settings.vault):
+            if write.path.startswith(only):
+                self.vault.put(write.path, **dict(write.fields))
 
     def _docker(self, *arguments: str, **environ: str) -> subprocess.CompletedProcess[str]:
         environ = {**os.environ, "DOCKER_HOST": self.engine.host, **environ}
@@ -227,6 +231,7 @@ class Scene:
             "vault": {
                 "address": self.vault.address,
                 "policy": "swarm-bridge",  # of the login that is there
+                "status": {"annotate": True},
                 "auth": {
                     "method": "approle",
                     "role_id_file": str(folder / "role_id"),
@@ -254,6 +259,7 @@ class Scene:
             },
         }
         self.config.write_text(yaml.safe_dump(document, sort_keys=False))
+        self._grant(self.config, only="sys/policies")
 
     # --- the bridge ------------------------------------------------------------------------------
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import secrets
 import subprocess
 import threading
@@ -16,7 +15,8 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
-from demo.scene import MOUNT, PATH, ROOT, Scene
+from bridge.errors import Exit
+from demo.scene import MOUNT, PATH, Scene
 from tests.support.processes import eventually
 
 PATIENCE = 120.0
@@ -56,6 +56,7 @@ class Story:
     _seen: dict[str, str] = field(default_factory=dict)
     _good: set[str] = field(default_factory=set)
     _begin: float = 0.0
+    _rolled_back: bool = False
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def __post_init__(self) -> None:
@@ -67,11 +68,15 @@ class Story:
 
     @property
     def complete(self) -> bool:
-        """Whether every task of every service read every rotation's value, by one update each."""
-        return bool(self._rows) and all(
-            (row.updates, row.read) == (1, self.scene.replicas[row.service])
-            and row.fewest >= self.scene.replicas[row.service]
-            for row in self._rows
+        """Whether every task read every good value, by one update each, and left the bad one."""
+        return (
+            self._rolled_back
+            and bool(self._rows)
+            and all(
+                (row.updates, row.read) == (1, self.scene.replicas[row.service])
+                and row.fewest >= self.scene.replicas[row.service]
+                for row in self._rows
+            )
         )
 
     def rotate(self, number: int) -> None:
@@ -87,6 +92,40 @@ class Story:
             row.read = sum(found == number + 1 for found in self._read(service).values())
             row.seconds = time.monotonic() - self._begin
         self._rows += self._current.values()
+
+    def fail(self, version: int) -> None:
+        """Write a value on which the tasks crash, and read the outcome from Vault alone."""
+        self._headline("A bad value: the new task exits, and the service is rolled back")
+        self._current = {}
+        self._write(version, "wrong")
+        path, scene = f"{MOUNT}/{PATH}", self.scene
+        code = self._show("vault-bridge", "wait", path, "--timeout", f"{PATIENCE:g}s")
+        self.console.print(f"exit code {code}")
+        metadata = f"{MOUNT}/metadata/{PATH}"
+        eventually(lambda: "was rolled back" in str(scene.vault.get(metadata)), PATIENCE)
+        self._show(
+            "vault", "kv", "get", f"{MOUNT}/bridge-status/{scene.stack}/secrets/{scene.secret}"
+        )
+        self._rolled_back = code == Exit.ROLL_FAILED and all(
+            list(self._read(service).values()) == [version - 1] * count
+            for service, count in scene.replicas.items()
+        )
+
+    def _show(self, *command: str) -> int:
+        """Run a command as a user would, print it with its output, and return its exit code."""
+        more = {"COLUMNS": str(self.console.width), "BRIDGE_CONFIG": str(self.scene.config)}
+        done = subprocess.run(
+            command,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            env=self.scene.environ() | more,
+            check=False,
+        )
+        with self._lock:
+            self.console.print(f"\n[bold]$ {' '.join(command)}[/]")
+            self.console.print(done.stdout.rstrip(), markup=False, emoji=False, soft_wrap=True)
+        return done.returncode
 
     def close(self) -> None:
         """Print the closing table and the bridge's own status."""
@@ -106,20 +145,11 @@ class Story:
             )
         self.console.print("\n[bold]What was seen[/]")
         self.console.print(table)
-        self.console.print("\n[bold]$ vault-bridge status[/]")
-        done = subprocess.run(
-            self.scene.command("status"),
-            capture_output=True,
-            text=True,
-            cwd=ROOT,
-            env={**os.environ, "COLUMNS": str(self.console.width)},
-            check=False,
-        )
-        self.console.print(done.stdout + done.stderr, markup=False)
+        self._show("vault-bridge", "status")
         if self.complete:
             self.console.print(
-                "Every task read every rotation's value, by one update of its service each, and no"
-                " service ever had a task less.\nEverything is taken away again. Next:"
+                "\nEvery task read every good value, and no service lost a task. The bad value"
+                " was rolled back.\nThe demo now removes what it created. Next:"
                 " docs/tutorial/first-rotation.md"
             )
         else:
@@ -131,8 +161,8 @@ class Story:
         self.console.print(f"\n[bold]{text}[/]", soft_wrap=True)
         self._begin = time.monotonic()
 
-    def _write(self, version: int) -> None:
-        value = secrets.token_urlsafe(16)
+    def _write(self, version: int, value: str = "") -> None:
+        value = value or secrets.token_urlsafe(16)
         self._values[value] = version
         self._begin = time.monotonic()
         written = self.scene.vault.write(MOUNT, PATH, password=value)

@@ -144,6 +144,7 @@ def test_the_demo(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.count("2 of 2 tasks") == 3
+    assert "v5 failed on shop_" in done.stdout.partition("$ vault kv get")[2]
 
 
 @pytest.mark.acceptance

@@ -1,0 +1,65 @@
+"""The demo says what it lacks before it installs anything, and leaves a user's swarm as it was."""
+
+import os
+import subprocess
+from contextlib import closing
+
+import pytest
+
+from tests.support.lab import ROOT
+from tests.support.processes import Server
+from tests.support.requirements import missing
+from tests.support.swarm import IMAGE, PrivateSwarm
+
+pytestmark = pytest.mark.delivery
+
+
+def run(*command, **environ):
+    environ = {**os.environ, **environ}
+    return subprocess.run(
+        command, cwd=ROOT, env=environ, capture_output=True, text=True, check=False
+    )
+
+
+@pytest.mark.parametrize("host", ["", "unix://{}/none.sock"])
+def test_without_root_or_an_engine_it_suggests_both_and_installs_nothing(tmp_path, host):
+    command = (
+        "unshare",
+        "--map-user=1000",
+        "--map-group=1000",
+        "make",
+        "demo",
+        f"VENV={tmp_path}/venv",
+    )
+    done = run(*command, DOCKER_HOST=host.format(tmp_path))
+    assert done.returncode == 2
+    assert "sudo make demo" in done.stderr
+    assert "DOCKER_HOST" in done.stderr
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.acceptance
+def test_on_a_pulled_image_nothing_is_left(run_directory):
+    assert not missing(registry=True)
+    folder, image = run_directory / "demo", "127.0.0.1:5000/busybox"
+    with closing(PrivateSwarm(folder)) as swarm:
+        environ = {"DOCKER_HOST": swarm.host, "DEMO_IMAGE": image}
+        done = run("make", "demo", **environ)
+        assert "DEMO_IMAGE=" in done.stdout
+        assert "Traceback" not in done.stderr
+
+        settings = folder / "registry.yml"
+        settings.write_text("{version: 0.1, storage: inmemory, http: {addr: '127.0.0.1:5000'}}")
+        serve = [*swarm.in_own_network(), "docker-registry", "serve", str(settings)]
+        registry = Server(serve, folder / "registry.log", os.environ)
+        try:
+            run("docker", "tag", IMAGE, image, **environ)
+            registry.wait_until(lambda: not run("docker", "push", image, **environ).returncode)
+            run("docker", "rmi", IMAGE, image, **environ)
+            done = run("make", "demo", **environ)
+        finally:
+            registry.kill()
+        print(done.stdout)
+        assert done.returncode == 0, done.stderr
+        for kind in ("images/json", "services", "secrets", "configs"):
+            assert swarm.call("GET", f"/{kind}") == []
