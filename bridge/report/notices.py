@@ -199,13 +199,17 @@ def _tell_recoveries(
         return [], state
     over = {place: since for place, since in state.over.items() if place not in causes}
     told = frozenset(trouble for trouble in state.told if trouble.place not in causes)
-    # The former leader may have reported the old ones.
-    pending = (t for t in state.since if t in state.old or _is_told_at_once(receiver, t))
-    unresolved = {t.place for t in (*told, *pending) if t.place.event in receiver.events}
+    unresolved = _unresolved(receiver, replace(state, told=told))
     state = replace(state, over=over, told=told, partly_recovered=bool(unresolved))
     if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
         return [], state
     return [recovered(causes, facts.at, facts.instance, unresolved)], state
+
+
+def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
+    """Return where an incident is open or about to be, also one from the former leader."""
+    pending = (t for t in state.since if t in state.old or _is_told_at_once(receiver, t))
+    return {t.place for t in (*state.told, *pending) if t.place.event in receiver.events}
 
 
 def _recovered(receiver: Receiver, state: ReceiverState, at: float) -> dict[Place, tuple[str, ...]]:
