@@ -1,7 +1,7 @@
-# The image of the bridge: `make image BASE=python:3.13-slim@sha256:...`
+# The image of the bridge: `make image`
 #
-# The base is any image with glibc and CPython 3.11 or newer, with pip or the module venv. It is named
-# by its digest, so that the same sources make the same image. Nothing of it but the interpreter and
+# The base is any image with glibc and CPython 3.11 or newer, with pip or the module venv. `make` passes
+# it by its digest, which a label of the image records. Nothing of it but the interpreter and
 # the libraries that are needed gets into the second stage: no shell, no package manager, no pip.
 ARG BASE
 FROM ${BASE} AS collected

@@ -140,25 +140,27 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
 		--upgrade --group pyproject.toml:site -o requirements/site.txt
 
-# BASE: an image with CPython 3.11 or newer, named by its digest. IMAGE: the name of the result.
+# BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
+BASE ?= python:3.13-slim
 IMAGE ?= vault-swarm-bridge:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 BUILT := build/image
 TOOLS := $(BUILT)/tools
-image: ## Build the image IMAGE=... on BASE=...@sha256:..., and its bill of materials in build/image
-	@case "$(BASE)" in *?@sha256:*) ;; *) echo "Name the base by its digest: make image BASE=NAME@sha256:..." >&2; exit 2;; esac
+image: ## Build the image; its base's digest and its bill of materials go to build/image
 	@rm -rf $(BUILT)
 	@mkdir -p $(BUILT)/wheels
+	@sh image/base.sh $(BASE) >$(BUILT)/base
 	@$(PYTHON) -m venv $(TOOLS)
 	@$(TOOLS)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/image.txt
 	@$(TOOLS)/bin/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation \
 		--wheel-dir $(BUILT)/wheels .
 	@[ -z "$(WHEELS)" ] || cp $(WHEELS)/*.whl $(BUILT)/wheels
-	docker build --pull=false $(BUILD_OPTIONS) --build-arg BASE=$(BASE) \
+	docker build --pull=false $(BUILD_OPTIONS) --build-arg BASE=$$(cat $(BUILT)/base) \
 		--build-arg VERSION=$(lastword $(subst :, ,$(IMAGE))) \
 		--build-arg REVISION=$$(git rev-parse HEAD 2>/dev/null || echo unknown) \
 		$(if $(WHEELS),--build-arg PIP_NO_INDEX=1) $(if $(PIP_INDEX_URL),--build-arg PIP_INDEX_URL) \
 		--tag $(IMAGE) .
 	@sh image/sbom.sh $(IMAGE) $(BUILT) $(TOOLS)
+	@echo "Built $(IMAGE). To build it again on the same base: make image BASE=$$(cat $(BUILT)/base)"
 
 clean: ## Remove everything that these commands installed here
 	rm -rf $(VENV) build .engines .hashicorp .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .coverage

@@ -13,6 +13,7 @@ import os
 import py_compile
 import re
 import shutil
+import ssl
 import subprocess
 import sys
 import sysconfig
@@ -165,19 +166,31 @@ def collect(tree: Tree, packages: list[Path]) -> None:
 
 
 def surround(tree: Tree) -> None:
-    """Put what a C library looks for around it: users, certificates, the libraries' cache."""
+    """Put what a C library looks for around it: users and the libraries' cache."""
     tree.write(
         Path("/etc/passwd"),
         f"root:x:0:0:root:/:/none\nbridge:x:{USER}:{USER}:vault-bridge:/:/none\n",
     )
     tree.write(Path("/etc/group"), f"root:x:0:\nbridge:x:{USER}:\n")
     tree.write(Path("/etc/nsswitch.conf"), "hosts: files dns\n")
-    for path in (_CERTIFICATES, Path("/etc/ld.so.cache"), Path("/etc/os-release")):
+    for path in (Path("/etc/ld.so.cache"), Path("/etc/os-release")):
         if path.exists():
             tree.add(path)
     tree.folder(Path("/tmp"), 0o1777)  # noqa: S108 - empty, and read-only where the root is
     tree.folder(Path("/etc/vault-bridge"))
     tree.folder(Path("/run/secrets"))
+
+
+def trust(tree: Tree) -> None:
+    """Take the system's CAs, and link them where this interpreter's OpenSSL looks for them."""
+    default = Path(ssl.get_default_verify_paths().openssl_cafile)
+    bundle = next((path for path in (_CERTIFICATES, default) if path.exists()), None)
+    if bundle is None:
+        raise FileNotFoundError("the base image has no CAs: install ca-certificates in it")
+    tree.add(bundle)
+    if not os.path.lexists(tree.at(default)):
+        tree.folder(default.parent)
+        tree.at(default).symlink_to(bundle)
 
 
 def note_packages(tree: Tree) -> None:
@@ -200,6 +213,7 @@ def main(root: str, *packages: str) -> None:
     tree.root.mkdir(mode=0o755)
     collect(tree, [Path(each) for each in packages])
     surround(tree)
+    trust(tree)
     note_packages(tree)
 
 

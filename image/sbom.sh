@@ -3,24 +3,30 @@
 # that are in an image, in the form of CycloneDX. It looks at what is in the image, not at what should be.
 # TOOLS is an environment with requirements/image.txt, which is removed at the end.
 set -eu
-image=$1 folder=$2 tools=$3 python=${PYTHON:-python3}
+image=$1 folder=$2 tools=$3
 
 container=$(docker create "$image")
 trap 'docker rm "$container" >/dev/null' EXIT
 rm -rf "$folder/content"
 docker cp "$container:/opt/vault-bridge" "$folder/content" >/dev/null
 
-# The tool asks an environment's own interpreter for its path. This one is of another machine, and
-# maybe of another version; the packages are only listed.
-ours=$("$python" -c 'import os, sys; print(os.path.realpath(sys.executable))')
-ln -sf "$ours" "$folder/content/bin/python"
-printf 'home = %s\ninclude-system-site-packages = false\n' "$(dirname "$ours")" >"$folder/content/pyvenv.cfg"
-version=$("$python" -c 'import sys; print("python%d.%d" % sys.version_info[:2])')
-[ -e "$folder/content/lib/$version" ] || ln -s python3* "$folder/content/lib/$version"
-
+# The tool asks an environment's interpreter for its path. The image's may not run on this machine, so
+# its packages are listed in an empty environment of ours.
 unset PYTHONPATH
+listed=$folder/content/listed
+"$tools/bin/python" -m venv --without-pip "$listed"
+set -- "$folder"/content/lib/python3*/site-packages/*.dist-info
+[ -d "$1" ] || { echo "$image has no Python packages in /opt/vault-bridge" >&2; exit 1; }
+mv "$@" "$listed"/lib/python3*/site-packages
+
 "$tools/bin/cyclonedx-py" environment --pyproject pyproject.toml --mc-type application \
-	--output-reproducible --output-format JSON --output-file "$folder/sbom.cdx.json" \
-	"$folder/content"
+	--output-reproducible --output-format JSON --output-file "$listed/sbom.json" "$listed"
+"$tools/bin/python" - "$listed/sbom.json" $# <<'PYTHON'
+import json, sys
+count = len(json.load(open(sys.argv[1])).get("components", ())) + 1  # the bridge is its subject
+if count != int(sys.argv[2]):
+    sys.exit(f"The bill of materials lists {count} of the image's {sys.argv[2]} packages")
+PYTHON
+mv "$listed/sbom.json" "$folder/sbom.cdx.json"
 rm -rf "$folder/content" "$tools"
 echo "$folder/sbom.cdx.json"
