@@ -21,6 +21,8 @@ _HEAD = """\
 global
     log stdout format raw local0 info
     maxconn 200
+    # The default, a thread for each CPU, exceeds the pids limit on a large machine.
+    nbthread 1
 
 defaults
     mode http
