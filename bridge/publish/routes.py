@@ -7,13 +7,17 @@ from collections.abc import Mapping
 from bridge.report.answers import Page
 from bridge.report.metrics import Metrics
 from bridge.report.page.html_page import status_page
-from bridge.report.probes import livez, readyz, status
+from bridge.report.probes import leader, livez, readyz, status
+
+PUBLIC = frozenset(("/leader",))
+"""Paths that need no token, so that a load balancer need not hold it."""
 
 
 def pages(metrics: Metrics) -> Mapping[str, Page]:
     """Return the function for each path; any other path does not exist."""
     return {
         "/": status_page,
+        "/leader": leader,
         "/livez": livez,
         "/readyz": readyz,
         "/metrics": metrics.page,

@@ -149,6 +149,7 @@ class _Listening:
         """Listen until it is over. Raises ``OSError`` and ``BridgeError`` where that cannot be."""
         from bridge.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.host_names import is_our_name  # noqa: PLC0415
+        from bridge.publish.routes import PUBLIC  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
 
         given = self.settings
@@ -162,7 +163,11 @@ class _Listening:
         def respond(path: str, query: str, headers: Mapping[str, str]) -> Answer:
             if token is None and not is_our_name(headers.get("host", ""), given.host):
                 return _misdirected()
-            if token is not None and not token().admits(headers.get("authorization", "")):
+            if (
+                token
+                and path not in PUBLIC
+                and not token().admits(headers.get("authorization", ""))
+            ):
                 return _denied()
             page = self._pages.get(path)
             accept = headers.get("accept", "")

@@ -41,6 +41,12 @@ def readyz(known: Known) -> Answer:
     return Answer.of_json(found, UNAVAILABLE if reasons else 200)
 
 
+def leader(known: Known) -> Answer:
+    """Report only whether this bridge leads and works, for the health check of a load balancer."""
+    leads = _role(known) == "leads" and judge(known.vitals, known.age).healthy
+    return Answer.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
+
+
 def status(known: Known) -> Answer:
     """Report the state of each secret, as ``status --json`` does. Only the leader knows it."""
     report, seen = known.report, known.seen
