@@ -38,7 +38,10 @@ def this_account() -> str:
     """Return the account that runs this process, and its host, for people: ``alice@manager-1``.
 
     With ``sudo`` it is the account before. It is a claim and no proof, since the user can set it.
+    In a container the account says nothing, so the launcher declares it as ``$BRIDGE_OPERATOR``.
     """
+    if declared := os.environ.get("BRIDGE_OPERATOR", "").strip():
+        return f"{declared[:64]}@{this_host()} (declared)"
     try:
         own = os.environ.get("SUDO_USER") or pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
@@ -76,8 +79,15 @@ _OWN_FILES = frozenset(("/etc/hostname", "/etc/hosts", "/etc/resolv.conf"))
 _CONTAINER = re.compile(r"/containers/([0-9a-f]{64})/")
 
 
+def is_launched() -> bool:
+    """Return whether the launcher started this command, in a container of its own."""
+    return bool(os.environ.get("BRIDGE_STACK_FILE"))
+
+
 def this_container(mounts: Path = Path("/proc/self/mountinfo")) -> str:
     """Return the id of the container in which this process runs; empty if it runs in none."""
+    if is_launched():
+        return ""  # it may share a bridge's network and /etc/hosts, but is not that bridge
     try:
         lines = [line.split(" ") for line in mounts.read_text().splitlines()]
     except OSError:

@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from bridge import encode
+from bridge.cli import init_stack
 from bridge.cli.first_answers import (
     MACHINE,
     METHODS,
@@ -19,6 +22,7 @@ from bridge.cli.first_answers import (
     answers_to,
     on_terminal,
 )
+from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.cli.written_whole import is_there, put
 from bridge.errors import ConfigError, Problem
@@ -61,6 +65,12 @@ def _option(*names: str, **more: Any) -> Callable[[_Function], _Function]:
 )
 @_option("--auth", type=click.Choice(METHODS), default=None, help="Login. Default: approle.")
 @_option("--auth-mount", metavar="PATH", help="Mount of that method of login. Default: its name.")
+@_option(
+    "--secret-id-ttl",
+    metavar="DURATION",
+    default="0s",
+    help="Lifetime of the AppRole's secret ids, as in 32d. Default: 0s, no expiry.",
+)
 @_option("--role", metavar="NAME", help="For jwt or cert. Default: swarm-bridge[-INSTANCE].")
 @_option(
     "--run-as",
@@ -73,7 +83,7 @@ def _option(*names: str, **more: Any) -> Callable[[_Function], _Function]:
     "--docker-host",
     metavar="URL",
     envvar="DOCKER_HOST",
-    help="The engine as this command reaches it; or $DOCKER_HOST.",
+    help="The engine as this command reaches it. Default: $DOCKER_HOST, or Docker's context.",
 )
 @_option("--mount", metavar="PATH", help="Of the KV engine. Default: secret.")
 @click.option(
@@ -98,7 +108,24 @@ def _option(*names: str, **more: Any) -> Callable[[_Function], _Function]:
     metavar="PREFIX",
     help="Prefix of the names of the bridge's own Docker secrets. Default: vault_.",
 )
-@click.option("--write-stack", is_flag=True, help="Write the stack and its proxy's rules, too.")
+@click.option(
+    "--write-stack", is_flag=True, help="Also write the stack, its proxy's rules and a launcher."
+)
+@_option("--stack-name", metavar="NAME", help="For the launcher. Default: bridge[-INSTANCE].")
+@_option(
+    "--image",
+    metavar="IMAGE",
+    envvar="BRIDGE_IMAGE",
+    help="For the launcher; or $BRIDGE_IMAGE. Default: the image that `init` runs in.",
+)
+@click.option(
+    "--publish",
+    metavar="[PORT]",
+    type=click.IntRange(1, 65535),
+    is_flag=False,
+    flag_value=9180,
+    help="Publish the status page and metrics on each manager, with a token. Default port: 9180.",
+)
 @click.option("--force", is_flag=True, help="Overwrite what exists and differs.")
 @click.option(
     "--apply", is_flag=True, help="Write the policies and roles to Vault, after showing them."
@@ -140,30 +167,74 @@ def init(options: Options, /, **given: Any) -> None:
     answers, configuration, files = _begun(options, asked)
     if asked.existing:
         _tell_former_name(configuration)
-    if asked.write_stack:
-        files |= _stack_files(options.config, answers, asked)
+    printed = _printed(options.config, answers, asked, configuration)  # may refuse a path
+    launcher = init_stack.launcher_for(Path(options.config), answers, asked)
+    modes: dict[Path, int] = {}
+    if launcher:
+        more, modes = init_stack.files(launcher, answers, asked, configuration)
+        files |= more
+    steps: list[str] = []
     if asked.apply:
         token = token_of(asked.admin_token_file, asked.admin_token_env)
         with _granting(configuration, answers, asked, token) as grant:
             _show(grant)
-            written = _write(files, asked)
+            written = _write(files, asked, modes)
             if _agreed(grant, asked):
-                grant.carry_out(lambda line: click.echo(line, err=True))
+                grant.carry_out(lambda line: say(line, err=True))
+            steps = list(_login_steps(grant, answers, asked, configuration))
     elif asked.to_docker_secrets:
         raise click.UsageError("--docker-secrets goes with --apply")
     else:
-        written = _write(files, asked)
+        written = _write(files, asked, modes)
     if options.as_json:
-        print_json({"written": written} | _printed(options.config, answers, asked, configuration))
+        print_json({"written": written} | printed)
+        return
+    following = init_stack.next_steps(options.config, answers, launcher)
+    if asked.apply:  # on the stream of the progress lines: `docker run` keeps no order between two
+        lines = [*(f"Written: {file}" for file in written), "", *steps, "", *following]
+        say("\n".join(lines), err=True)
     else:
-        _print(options.config, answers, asked, configuration, written)
+        _print(options.config, answers, asked, printed, written)
+        say("\n".join(["", *map(encode.comment, following)]))
+
+
+def _login_steps(
+    grant: Grant, answers: Answers, given: Given, configuration: Configuration
+) -> Iterator[str]:
+    """Yield which login `--apply` made, and the commands for what it could not make."""
+    from bridge.cli.grant import SECRET_ID
+    from bridge.keys.durations import duration_text
+    from bridge.model.settings import AppRole
+    from bridge.report.policy import login_command
+    from bridge.report.stack import PREFIX, docker_secrets
+
+    vault = configuration.settings.vault
+    page = "docs/how-to/rotate-its-own-credential.md"
+    files = {"ca": answers.ca}
+    if not isinstance(vault.auth, AppRole):
+        yield f"Login: {answers.method}, which you have to create:"
+        yield f"  {login_command(configuration.desired, vault)}"
+    else:
+        files |= {what: str(Path(answers.folder, what)) for what in ("role_id", SECRET_ID)}
+        if SECRET_ID not in grant.missing:
+            yield "Login: the existing secret id. `vault-bridge status --vault` shows its expiry."
+        elif ttl := vault.auth.secret_id_ttl:
+            yield f"Login: an AppRole secret id that expires in {duration_text(ttl)} at most."
+            yield f"Rotations stop then, unless you replace it: {page}"
+        else:
+            yield f"Login: an AppRole secret id that does not expire. To rotate it: {page}"
+    names = docker_secrets(answers, given.docker_prefix or PREFIX) if answers.stack else {}
+    for what, name in names.items():
+        if not (given.to_docker_secrets and what in files):
+            words = encode.shell("docker", "secret", "create", name, files.get(what, "FILE"))
+            yield f"Store its {what} in the swarm: {words}"
 
 
 def _tell_former_name(configuration: Configuration) -> None:
     from bridge.report.policy_script import former_name
 
     for line in former_name(configuration.desired.instance, configuration.settings.vault):
-        click.echo(line, err=True)
+        say(line, err=True)
 
 
 # --- the answers ----------------------------------------------------------------------------------
@@ -173,6 +244,7 @@ def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict
     """Return the answers, the configuration, and its file if that has to be written."""
     from bridge.report.first_config import config_text
 
+    folder = Path(options.config).absolute().parent
     if given.existing:
         from bridge.cli.existing import answers_of, refuse_answers
 
@@ -186,10 +258,43 @@ def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict
         )
         if given.apply and answers.ca == "FILE":
             raise click.UsageError("--ca is needed: the configuration has `vault.ca_file`")
-        return answers, configuration, {}
-    answers = answers_to(given, Path(options.config).absolute().parent)
+        answers = replace(answers, folder=str(folder)) if answers.stack else answers
+        return _completed(answers, given), configuration, {}
+    answers = _completed(answers_to(given, folder), given)
     text = config_text(answers)
     return answers, _parsed(text), {Path(options.config): text}
+
+
+def _completed(answers: Answers, given: Given) -> Answers:
+    """Add the published port, and how `docker` and `vault` would connect."""
+    from bridge.config.docker_context import current_engine
+
+    named = {"DOCKER_HOST": given.docker_host} if given.docker_host else {}
+    keys, _ = current_engine({**os.environ, **named})
+    host = keys.pop("host", answers.docker_host)
+    vault = _from_environment(tls_server_name="VAULT_TLS_SERVER_NAME", proxy="VAULT_PROXY_ADDR")
+    if "@" in vault.get("proxy", ""):
+        raise click.UsageError("$VAULT_PROXY_ADDR has a password, which `init` does not store")
+    if not answers.stack:
+        vault |= _client_certificate()
+    elif _client_certificate() and not given.existing:
+        say(
+            "Note: the bridge does not get your client certificate. Add one to the stack's secrets,"
+            " and set `vault.cert_file` and `vault.key_file`.",
+            err=True,
+        )
+    return replace(
+        answers, vault_keys=vault, docker_host=host, docker_tls=keys, publish=given.publish or 0
+    )
+
+
+def _from_environment(**variables: str) -> dict[str, str]:
+    return {key: value for key, name in variables.items() if (value := os.environ.get(name))}
+
+
+def _client_certificate() -> dict[str, str]:
+    files = _from_environment(cert_file="VAULT_CLIENT_CERT", key_file="VAULT_CLIENT_KEY")
+    return {key: absolute(file) for key, file in files.items()}
 
 
 # --- the files ------------------------------------------------------------------------------------
@@ -214,21 +319,8 @@ def _parsed(text: str) -> Configuration:
             raise ConfigError(tuple(problems)) from None
 
 
-def _stack_files(config: str, answers: Answers, given: Given) -> dict[Path, str]:
-    """Return the stack and its proxy's rules, for the folder of the configuration."""
-    from bridge.report.engine_policy import haproxy
-    from bridge.report.stack import PREFIX, stack
-
-    if not answers.stack:
-        raise click.UsageError("--write-stack goes with --run-as stack")
-    name = Path(config).name
-    text = stack(answers, given.docker_prefix or PREFIX, name)
-    file = Path(config).with_suffix(".stack.yml" if name.endswith(".yml") else ".yml")
-    return {file: text, Path(config).with_name("haproxy.cfg"): haproxy()}
-
-
-def _write(files: dict[Path, str], given: Given) -> list[str]:
-    """Write all files or none; return those that existed already with the same content.
+def _write(files: dict[Path, str], given: Given, modes: dict[Path, int]) -> list[str]:
+    """Write all files or none; return those that were written.
 
     If one exists with other content, and ``force`` is not set, this raises ``click.UsageError``;
     with ``--existing`` the file is named and stays unchanged.
@@ -236,7 +328,7 @@ def _write(files: dict[Path, str], given: Given) -> list[str]:
     wanted = {file: text for file, text in files.items() if not is_there(file, text.encode())}
     taken = [str(file) for file in wanted if os.path.lexists(file)]
     if taken and given.existing and not given.force:
-        click.echo(f"{', '.join(taken)}: there already, and left as it is", err=True)
+        say(f"{', '.join(taken)}: there already, and left as it is", err=True)
         wanted = {file: text for file, text in wanted.items() if str(file) not in taken}
     elif taken and not given.force:
         raise click.UsageError(
@@ -244,7 +336,7 @@ def _write(files: dict[Path, str], given: Given) -> list[str]:
             " another file with -c, or overwrite it with --force"
         )
     for file, text in wanted.items():
-        put(file, text.encode())
+        put(file, text.encode(), modes.get(file, 0o644))
     return [str(file) for file in wanted]
 
 
@@ -263,6 +355,11 @@ def _granting(
     from bridge.report.stack import PREFIX, docker_secrets
     from bridge.servers.swarm import Swarm
 
+    if answers.stack:  # the bridge's client certificate exists only in its tasks
+        own, settings = _client_certificate(), configuration.settings
+        cert, key = own.get("cert_file", ""), own.get("key_file", "")
+        vault = replace(settings.vault, cert_file=cert, key_file=key)
+        configuration = replace(configuration, settings=replace(settings, vault=vault))
     if not given.to_docker_secrets:
         names = {what: Path(answers.folder) / what for what in ("role_id", "secret_id")}
         if not answers.stack:
@@ -276,14 +373,14 @@ def _granting(
         host = docker_host(answers.docker_host)
     except ValueError as error:
         raise click.UsageError(f"--docker-host: {error}") from None
-    with closing(Swarm(DockerSettings(host))) as swarm:
+    with closing(Swarm(DockerSettings(host, plaintext=False, **answers.docker_tls))) as swarm:
         place = DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
         with open_grant(configuration, token, place, answers.ca, force=given.force) as grant:
             yield grant
 
 
 def _show(grant: Grant) -> None:
-    click.echo("\n".join(grant.lines()), err=True)
+    say("\n".join(grant.lines()), err=True)
 
 
 def _agreed(grant: Grant, given: Given) -> bool:
@@ -304,12 +401,8 @@ def _printed(
     from bridge.report.stack import PREFIX, secret_commands, stack
 
     desired, vault = configuration.desired, configuration.settings.vault
-    policies = {
-        vault.policy: written.policy_hcl(desired, vault),
-        written.custody_name(vault): written.custody_hcl(desired, vault),
-    }
     printed: dict[str, Any] = {
-        "policies": {name: hcl for name, hcl in policies.items() if hcl},
+        "policies": written.policies(desired, vault),
         "commands": list(written.commands(desired, vault)),
     }
     if answers.stack:
@@ -323,18 +416,21 @@ def _print(
     config: str,
     answers: Answers,
     given: Given,
-    configuration: Configuration,
+    printed: dict[str, Any],
     written: list[str],
 ) -> None:
-    printed = _printed(config, answers, given, configuration)
-    parts = [f"# Written: {', '.join(written)}" if written else f"# {config} is as it should be."]
+    parts = [
+        encode.comment(
+            f"Written: {', '.join(written)}" if written else f"{config} is as it should be."
+        )
+    ]
     parts += printed["policies"].values()
-    c = f" -c {config}"
+    c = f" -c {encode.shell(config)}"
     lines = [
         line.replace("vault-bridge policy", f"vault-bridge{c} policy")
         for line in (*printed["commands"], *printed.get("docker_secrets", ()))
     ]
     parts.append("\n".join(["# The commands that put this in place:", *lines]))
-    if answers.stack and not given.write_stack:
+    if answers.stack and not (given.write_stack or given.publish):
         parts.append(printed["stack"])
-    click.echo("\n\n".join(part.rstrip("\n") for part in parts))
+    say("\n\n".join(part.rstrip("\n") for part in parts))

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 _WRITTEN_THERE = (
     *("address", "namespace", "auth", "auth_mount", "role", "instance"),
-    *("mount", "secrets", "database_mount", "databases"),
+    *("mount", "secrets", "database_mount", "databases", "secret_id_ttl"),
 )
 """Options for what the configuration already defines."""
 

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from bridge.cli.output import say
+
 if TYPE_CHECKING:
     from bridge.report.first_config import Answers, FirstSecret
 
@@ -42,6 +44,10 @@ class Given:
     to_docker_secrets: bool
     yes: bool
     existing: bool
+    secret_id_ttl: str = "0s"  # noqa: S105 - a duration
+    publish: int | None = None
+    image: str = ""
+    stack_name: str = ""
 
 
 def answers_to(given: Given, folder: Path) -> Answers:
@@ -82,7 +88,7 @@ def answers_to(given: Given, folder: Path) -> Answers:
         try:
             secrets += (FirstSecret.read(line),)
         except ValueError as error:
-            click.echo(f"{error}", err=True)
+            say(str(error), err=True)
     defaults = Answers(address=address)
     return replace(
         defaults,
@@ -99,6 +105,7 @@ def answers_to(given: Given, folder: Path) -> Answers:
         secrets=secrets,
         database_mount=given.database_mount or defaults.database_mount,
         databases=given.databases,
+        secret_id_ttl=given.secret_id_ttl,
     )
 
 

@@ -17,6 +17,7 @@ import click
 
 from bridge.cli.written_whole import is_there, put
 from bridge.errors import AnswerLost, BridgeError, Exit
+from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -231,7 +232,7 @@ def _compared(
 
 def _bytes_of(file: str) -> bytes:
     try:
-        return Path(file).read_bytes()
+        return read_text(file).encode()
     except OSError as error:
         raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
 
@@ -259,9 +260,9 @@ def token_of(file: str, variable: str) -> str:
             " --admin-token-env VAULT_TOKEN"
         )
     try:
-        text = Path(file).read_text().strip() if file else os.environ.get(variable, "").strip()
-    except (OSError, UnicodeDecodeError):
-        raise click.UsageError(f"{file}: cannot be read") from None
+        text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
+    except OSError as error:
+        raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
     if not text or not all("!" <= letter <= "~" for letter in text):
         raise click.UsageError(f"{file or f'${variable}'} holds no token")
     return text

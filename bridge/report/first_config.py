@@ -7,11 +7,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from dataclasses import field as made_by
 
+from bridge.encode.yaml import inline
+
 MOUNTED = "/run/secrets"
 """Folder in which a task of the swarm finds its Docker secrets."""
 
 PROXY = "unix:///run/engine/engine.sock"
 """The engine's address in the stack: the socket of the filtering proxy."""
+
+HTTP = 'http: {listen: "0.0.0.0:9180", token_file: /run/secrets/http_token}'
+"""What the configuration needs if the stack publishes the status page."""
 
 CREDENTIALS: dict[str, tuple[tuple[str, str], ...]] = {
     "approle": (("role_id_file", "role_id"), ("secret_id_file", "secret_id")),
@@ -72,6 +77,10 @@ class Answers:
         secrets: The secrets from KV.
         database_mount: Mount of the database engine.
         databases: The secrets from dynamic roles of the database engine.
+        vault_keys: More keys of ``vault``, for the connection.
+        docker_tls: Keys of ``docker`` for the TLS files of that engine.
+        secret_id_ttl: Lifetime of an AppRole's secret ids; empty for the configuration's default.
+        publish: Port at which the stack publishes the status page; 0 for none.
     """
 
     address: str
@@ -89,27 +98,23 @@ class Answers:
     secrets: tuple[FirstSecret, ...] = ()
     database_mount: str = "database"
     databases: tuple[FirstSecret, ...] = ()
+    vault_keys: Mapping[str, str] = made_by(default_factory=dict)
+    docker_tls: Mapping[str, str] = made_by(default_factory=dict)
+    secret_id_ttl: str = ""
+    publish: int = 0
 
     def file(self, what: str) -> str:
         """Return the path from which the bridge reads a part of its credential."""
         return f"{MOUNTED if self.stack else self.folder.rstrip('/')}/{what}"
 
 
-_PLAIN = re.compile(r"(?:\./)?[A-Za-z/][\w./-]*(?:://[\w./:-]*\w)?", re.ASCII)
-_WORDS_OF_YAML = frozenset(("null", "true", "false", "yes", "no", "on", "off", "y", "n"))
+_URL = re.compile(r"[a-z]+://[\w./:-]*\w", re.ASCII)
+"""Needs no quotes, though the dumper adds them for any colon."""
 
 
 def scalar(text: str) -> str:
     """Write a text so that YAML reads it as text, on its own line or between braces."""
-    if _PLAIN.fullmatch(text) and text.lower() not in _WORDS_OF_YAML:
-        return text
-    return f'"{"".join(map(_quoted, text))}"'
-
-
-def _quoted(letter: str) -> str:
-    if letter in '"\\':
-        return f"\\{letter}"
-    return letter if letter.isprintable() else f"\\U{ord(letter):08x}"
+    return text if _URL.fullmatch(text) else inline(text)
 
 
 _HEAD = """\
@@ -119,8 +124,6 @@ _HEAD = """\
 """
 
 _REST = """\
-# poll:
-#   interval: auto          # between two requests for one path of Vault
 # rollout:
 #   max_in_flight: 1        # services that are rolled at the same time
 #   bake: 30s               # how long every task must stay up before a version counts as good
@@ -145,7 +148,9 @@ def config_text(answers: Answers) -> str:
     """Return the whole file. The parser decides whether the answers are valid."""
     lines = [_HEAD, f"instance: {scalar(answers.instance)}"]
     lines += ["# Two bridges of different instances on one swarm leave each other's secrets alone."]
-    lines += ["", *_vault(answers), "", *_docker(answers), "", _REST, *_secrets(answers)]
+    lines += ["", *_vault(answers), "", *_docker(answers), ""]
+    lines += [HTTP, ""] if answers.publish else []
+    lines += [*_poll(answers), "", _REST, *_secrets(answers)]
     return "\n".join(lines).rstrip("\n") + "\n"
 
 
@@ -162,6 +167,7 @@ def _vault(answers: Answers) -> Iterator[str]:
     if answers.ca:
         place = answers.file("vault_ca") if answers.stack else answers.ca
         yield f"  ca_file: {scalar(place)}   # of the CA that Vault's certificate is from"
+    yield from (f"  {key}: {scalar(value)}" for key, value in answers.vault_keys.items())
     yield "  auth:                     # the files are read again when they change"
     yield f"    method: {answers.method}"
     if answers.role and answers.method in {"jwt", "cert"}:
@@ -170,8 +176,14 @@ def _vault(answers: Answers) -> Iterator[str]:
         yield f"    {key}: {scalar(answers.file(what))}"
     if answers.auth_mount and answers.method != "token":
         yield f"    mount: {scalar(answers.auth_mount)}"
-    if answers.databases:
-        yield "  custody: {}               # each leased credential hangs on a token of its own"
+    if answers.secret_id_ttl and answers.method == "approle":
+        yield f"    secret_id_ttl: {scalar(answers.secret_id_ttl)}   # 0s: no expiry"
+    off = "" if answers.databases else "# "
+    yield f"  {off}custody: {{}}             # for database roles: a token for each lease"
+    yield "  status:                   # the outcome of each rotation, for `vault-bridge wait`"
+    yield f"    mount: {scalar(answers.mount)}"
+    yield "    prefix: bridge-status"
+    yield "    # annotate: false       # true: also in the custom metadata of each source"
     yield "  # max_rps: 50             # ceiling on requests per second to Vault"
 
 
@@ -180,6 +192,15 @@ def _docker(answers: Answers) -> Iterator[str]:
     host = PROXY if answers.stack else answers.docker_host
     why = "the filtering proxy's socket" if answers.stack else "a manager of the swarm"
     yield f"  host: {scalar(host)}   # {why}"
+    if not answers.stack:
+        yield from (f"  {key}: {scalar(file)}" for key, file in answers.docker_tls.items())
+
+
+def _poll(answers: Answers) -> Iterator[str]:
+    trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
+    yield "# poll:"
+    yield "#   interval: auto          # between two requests for one path of Vault"
+    yield f"#   trigger: {trigger}   # off by default; a write there starts a poll"
 
 
 def _secrets(answers: Answers) -> Iterator[str]:

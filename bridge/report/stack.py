@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from importlib import resources
 
+from bridge import encode
+from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.vault_names import name_in_vault
-from bridge.report.first_config import CREDENTIALS, Answers, scalar
+from bridge.report.first_config import CREDENTIALS, Answers
 
 PREFIX = "vault_"
 """Default prefix of the names of the bridge's own Docker secrets."""
@@ -47,26 +49,29 @@ def stack(answers: Answers, prefix: str = PREFIX, config: str = "bridge.yaml") -
     text = _INSIDE.sub(lambda _: inside, template())
     text = text if answers.ca else _CA.sub("", text)
     text = _OUTSIDE.sub(lambda _: outside, text)
-    text = text.replace("file: ./bridge.yaml", f"file: {scalar(f'./{config}')}")
+    text = text.replace("file: ./bridge.yaml", f"file: {inline(escape_dollars(f'./{config}'))}")
     if answers.instance != "default":
         text = text.replace("name: vault-bridge_", f"name: vault-bridge_{answers.instance}_")
     return text
 
 
 def _named(what: str, name: str) -> str:
-    return "" if name == f"{PREFIX}{what}" else f", name: {scalar(name)}"
+    return "" if name == f"{PREFIX}{what}" else f", name: {inline(escape_dollars(name))}"
 
 
 def secret_commands(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:
     """Return the commands that create the bridge's own Docker secrets, without any value."""
     name = answers.policy or name_in_vault(answers.instance)
     role = f"auth/{answers.auth_mount or 'approle'}/role/{name}"
-    makers = {
-        "role_id": f"vault read -field=role_id {role}/role-id | docker secret create {{}} -",
-        "secret_id": f"vault write -f -field=secret_id {role}/secret-id"
-        " | docker secret create {} -",
-        "ca": f"docker secret create {{}} {answers.ca}",
+    piped = {
+        "role_id": encode.shell("vault", "read", "-field=role_id", f"{role}/role-id"),
+        "secret_id": encode.shell("vault", "write", "-f", "-field=secret_id", f"{role}/secret-id"),
     }
-    names = docker_secrets(answers, prefix)
-    default = "docker secret create {} FILE"
-    return tuple(makers.get(what, default).format(name) for what, name in names.items())
+    return tuple(
+        f"{piped[what]} | {encode.shell('docker', 'secret', 'create', secret, '-')}"
+        if what in piped
+        else encode.shell(
+            "docker", "secret", "create", secret, answers.ca if what == "ca" else "FILE"
+        )
+        for what, secret in docker_secrets(answers, prefix).items()
+    )

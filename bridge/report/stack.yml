@@ -1,7 +1,6 @@
-# The bridge as a service of the swarm, with the least that it needs: how to deploy it is in
-# docs/how-to/run-as-a-stack.md. `vault-bridge init` writes it with your names; compose/bridge.yml is
-# made from bridge/report/stack.yml by `make docs`. Each line has its reason. These variables name
-# what is yours:
+# The bridge as a service of the swarm, with the least that it needs: docs/how-to/run-as-a-stack.md.
+# `vault-bridge init` writes this file with your names, and `vault-bridge deploy` applies it. A plain
+# `docker stack deploy` needs these variables:
 #
 #   BRIDGE_IMAGE    the bridge's image, by digest:  registry.example.net/vault-swarm-bridge@sha256:...
 #   HAPROXY_IMAGE   an image of HAProxy 2.6 or newer, by digest
@@ -39,9 +38,9 @@ services:
       - {type: volume, source: engine, target: /run/engine, read_only: true}
       # For `audit.file`, a folder of the bridge's user on each manager: docs/how-to/what-an-auditor-asks.md
       # - {type: bind, source: /var/lib/vault-bridge, target: /var/lib/vault-bridge}
-    networks: [vault]       # the way to Vault; no port is published, and nobody connects to the bridge
+    networks: [vault]       # the way to Vault; the bridge publishes no port itself
     # networks: [vault, monitoring]   # and where Prometheus asks, with `http: {listen: "0.0.0.0:9180", ...}`
-    healthcheck:            # asks the running bridge; only one that is stuck is unhealthy: docs/adr/0023
+    healthcheck:            # asks the running bridge; only one that is stuck is unhealthy
       test: [CMD, vault-bridge, health]
       interval: 30s
       timeout: 30s          # each probe starts a program, which takes long where the machine is busy

@@ -83,7 +83,7 @@ def test_what_init_has_written_mirrors_and_rolls(new: Lab) -> None:
 def test_what_vault_has_otherwise_is_not_overwritten(new: Lab) -> None:
     lab = new
     lab.vault.put("sys/auth/approle", type="approle")
-    lab.vault.put(_role(lab), token_policies=["somebody-else"], token_ttl="20m")
+    lab.vault.put(_role(lab), token_policies=["somebody-else"], token_ttl="20m", secret_id_ttl="1h")
     refused = _init(lab, code=3)
     assert (
         f"{_role(lab)} (token_policies, token_no_default_policy, token_type, secret_id_ttl)"

@@ -93,7 +93,7 @@ def _read(lab: Lab) -> list[str]:
 
 
 _LOOK = """
-import json, os
+import json, os, ssl
 status = dict(line.split(":", 1) for line in open("/proc/1/status"))
 def writable(place):
     try:
@@ -104,6 +104,7 @@ print(json.dumps({
     "uids": set(status["Uid"].split()) == {"65532"},
     "capabilities": [int(status[f"Cap{kind}"], 16) for kind in ("Inh", "Prm", "Eff", "Amb")],
     "no_new_privileges": int(status["NoNewPrivs"]),
+    "cas": len(ssl.create_default_context().get_ca_certs()),
     "writable": [writable(place) for place in ("", "/tmp", "/run/engine", "/run/secrets")],
     "programs": [n for n in ("sh", "bash", "pip", "apt", "ls") for d in ("/bin", "/usr/bin",
         "/usr/local/bin", "/opt/vault-bridge/bin") if os.path.exists(f"{d}/{n}")],
@@ -123,6 +124,7 @@ def test_it_rotates_with_no_right_that_it_does_not_need(stack: tuple[Lab, Bridge
     for container in bridges.containers():
         seen = json.loads(bridges.run(container, "/opt/vault-bridge/bin/python", "-c", _LOOK))
         assert seen["uids"]
+        assert seen["cas"] > 0
         assert seen["capabilities"] == [0, 0, 0, 0]
         assert seen["no_new_privileges"] == 1
         assert None not in seen["writable"]
@@ -221,14 +223,16 @@ def _build(swarm: PrivateSwarm, registry: Registry) -> str:
     """Build the image as its page says; returns its name."""
     docker(swarm, "import", str(debian()), "python:base")
     base = registry.push("python:base")
-    name = "vault-swarm-bridge:built"
+    repository, _, digest = base.partition("@")
+    tag, name = f"{repository}:pushed", "vault-swarm-bridge:built"
     environ = {**os.environ, "DOCKER_HOST": swarm.host, "DOCKER_BUILDKIT": "0"}
-    arguments = [f"BASE={base}", f"IMAGE={name}", f"WHEELS={wheels()}"]
+    arguments = [f"BASE={tag}", f"IMAGE={name}", f"WHEELS={wheels()}"]
     command = ["make", "--silent", "image", *arguments, "BUILD_OPTIONS=--network none"]
     done = subprocess.run(
         command, cwd=ROOT, env=environ, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stderr[-3000:]
+    assert (BUILT / "base").read_text() == f"{tag}@{digest}\n"
     return name
 
 

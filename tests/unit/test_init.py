@@ -142,7 +142,7 @@ def test_an_existing_configuration_stays_and_the_rest_is_added(written: Path) ->
     assert 'path "secret/data/shop/db"' in done.stdout
     assert "docker secret create vault_ca FILE" in done.stdout
     names = sorted(each.name for each in written.parent.iterdir())
-    assert names == ["bridge.yaml", "bridge.yml", "haproxy.cfg"]
+    assert names == ["bridge.yaml", "bridge.yml", "haproxy.cfg", "vault-bridge"]
     assert "{source: vault_ca, target: vault_ca" in written.with_suffix(".yml").read_text()
 
 

@@ -1,0 +1,188 @@
+"""The command that applies an edit, or a new image, to the bridge's own stack.
+
+The launcher calls it before and after `docker stack deploy`, with a folder that both calls share.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from bridge.cli.first_answers import on_terminal
+from bridge.cli.option_values import seconds
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.cli.written_whole import is_there, put
+from bridge.errors import Exit
+
+if TYPE_CHECKING:
+    from bridge.sidecar.deployment import Deployment
+    from bridge.sidecar.launcher import Launcher
+
+_EXPECTED = "expected.json"
+
+
+@command
+@click.option(
+    "--image",
+    metavar="IMAGE",
+    help="The bridge's image; or $BRIDGE_IMAGE. Default: the deployed one.",
+)
+@click.option(
+    "--proxy-image",
+    metavar="IMAGE",
+    envvar="HAPROXY_IMAGE",
+    help="HAProxy's image; or $HAPROXY_IMAGE. Default: the deployed one, at first haproxy:3.0.",
+)
+@click.option("--with-registry-auth", is_flag=True, help="Send your registry login to the swarm.")
+@click.option("--dry-run", is_flag=True, help="Check and show the plan; deploy nothing.")
+@click.option("--force", is_flag=True, help="Deploy a valid file although `check` finds errors.")
+@click.option("--yes", is_flag=True, help="Do not ask on a terminal.")
+@click.option(
+    "--timeout",
+    metavar="DURATION",
+    default="10m",
+    show_default=True,
+    callback=seconds,
+    help="How long to wait for the new bridge.",
+)
+@click.pass_obj
+def deploy(options: Options, /, **given: Any) -> None:
+    """Apply an edited configuration, or a new image, to the bridge's own stack.
+
+    It checks the files with the bridge's login, names missing Vault rights, and shows the plan. On
+    an error the running bridge stays untouched. Otherwise it deploys the stack, and waits until a
+    new bridge leads. It exits with 5 if the new tasks fail, and with 3 after the timeout.
+
+    It needs the launcher that `init --write-stack` writes.
+    """
+    from bridge.sidecar.deployment import Deployment
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.launcher import Launcher
+
+    if "BRIDGE_DEPLOY_FOLDER" not in os.environ:
+        options.load()  # the advice below needs a valid file
+        raise click.UsageError(
+            "run `deploy` on a manager, with the launcher that `vault-bridge init --existing"
+            " --write-stack` writes beside the configuration. With systemd, use `systemctl reload"
+            " vault-bridge`"
+        )
+    launcher, folder = Launcher.of(os.environ), Path(os.environ["BRIDGE_DEPLOY_FOLDER"])
+    if (folder / _EXPECTED).exists():
+        _finish(options, launcher, folder, given["timeout"])
+        return
+    with open_engine() as engine:
+        deployment = Deployment(engine, launcher, options.config)
+        if deployment.stack.image == launcher.image:
+            _prepare(options, deployment, folder, given)
+        elif given["image"] or (folder / "image").exists():
+            raise click.UsageError(f"{launcher.stack_file} names the image: change it there")
+        else:
+            (folder / "image").write_text(deployment.stack.image)
+
+
+def _prepare(
+    options: Options, deployment: Deployment, folder: Path, given: Mapping[str, Any]
+) -> None:
+    from bridge.sidecar.deployment import HAPROXY, install_secrets
+    from bridge.sidecar.launcher import MODE
+    from bridge.sidecar.progress import Expected
+
+    launcher = deployment.launcher
+    images = {
+        "bridge": deployment.engine.pinned(launcher.image),
+        "proxy": given["proxy_image"] or deployment.deployed_image("proxy") or HAPROXY,
+    }
+    install_secrets(deployment.read_secrets())
+    for line in _changes(deployment, images):
+        say(line, err=options.as_json)
+    code = _review(options, deployment, force=given["force"])
+    if code or given["dry_run"]:
+        say("Nothing was deployed." + " Correct the errors, or use --force." * bool(code), err=True)
+        if options.as_json:
+            print_json({"deployed": False, "leader": None})
+        sys.exit(code)
+    if on_terminal() and not given["yes"]:
+        click.confirm("Deploy this?", abort=True, err=True)
+    files = [(str(launcher.file), replace(launcher, image=images["bridge"]).text(), MODE)]
+    for file, present, text in deployment.rules.values():
+        if present != text:
+            files += [(f"{file}.old", present, 0o644)] * bool(present) + [(str(file), text, 0o644)]
+    expected = asdict(Expected.of(deployment))
+    (folder / _EXPECTED).write_text(json.dumps({"stack": expected, "files": files}))
+    deployment.write(folder, images, registry_auth=given["with_registry_auth"])
+
+
+def _changes(deployment: Deployment, images: Mapping[str, str]) -> Iterator[str]:
+    from bridge.runtime.text_files import decode
+    from bridge.sidecar.deployment import GENERATED
+
+    for key, image in images.items():
+        if (deployed := deployment.deployed_image(key)) != image:
+            yield f"Image of the {key}: {deployed or 'none'} → {image}"
+    if "@" not in images["bridge"] and deployment.engine.api.info()["Swarm"]["Managers"] > 1:
+        yield f"Note: {images['bridge']} is from no registry, so each manager needs its own copy."
+    if deployment.deployed_content:
+        texts = decode(deployment.deployed_content), decode(deployment.content)
+        yield from _difference("configuration", *texts)
+    for file, present, text in deployment.rules.values():
+        if present and present != text:
+            yield from _difference(file.name, present, text)
+            yield f'To keep your own {file}, delete its line with "{GENERATED}".'
+
+
+def _difference(name: str, old: str, new: str) -> Iterator[str]:
+    from difflib import unified_diff
+
+    names = f"{name} before", f"{name} after"
+    return unified_diff(old.splitlines(), new.splitlines(), *names, n=1, lineterm="")
+
+
+def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
+    """Print the findings of `check` and the plan; return the code with which the deploy stops."""
+    from bridge.check import Finding, Level
+    from bridge.cli.look import findings_of
+    from bridge.decide.ahead import foresee
+    from bridge.report.finding_report import print_findings
+    from bridge.report.plan_report import print_plan
+
+    out, configuration = console(stderr=options.as_json), deployment.configuration
+    findings = findings_of(options, configuration)
+    findings += (Finding(Level.WARNING, "configuration", each) for each in configuration.warnings)
+    code = max(finding.code for finding in findings)
+    if code in (Exit.DONE, Exit.HELD):  # another refused login would count towards a lockout
+        desired = configuration.desired
+        with open_loop(configuration) as loop:
+            world, planned = loop.plan()
+            forecast = foresee(desired, world, planned, loop.memory, time.time())
+        most = desired.rollout.most_in_flight(forecast.counts["roll"])
+        out.print()
+        print_plan(planned, forecast, out, max_in_flight=most, verbose=options.verbose)
+    print_findings((f for f in findings if f.level in (Level.WARNING, Level.ERROR)), out)
+    return Exit.DONE if force else code
+
+
+def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) -> None:
+    from bridge.report.origin import leader_json
+    from bridge.sidecar.progress import Expected, wait
+
+    noted = json.loads((folder / _EXPECTED).read_text())
+    leader = wait(launcher, Expected(**noted["stack"]), timeout, lambda line: say(line, err=True))
+    for file, text, mode in noted["files"]:
+        try:
+            if not is_there(Path(file), text.encode()):
+                put(Path(file), text.encode(), mode)
+        except click.UsageError as error:
+            say(f"Warning: {error.message}", err=True)
+    if options.as_json:
+        print_json({"deployed": True, "leader": leader_json(leader)})
+    else:
+        say(f"Deployed. The bridge on {leader.host} leads; `vault-bridge sync` follows its work.")

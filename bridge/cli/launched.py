@@ -1,0 +1,109 @@
+"""Prepares a command that the launcher started: which configuration it reads, and its login."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from bridge.cli.output import say
+from bridge.errors import SwarmError
+from bridge.processes import is_launched, this_container
+
+if TYPE_CHECKING:
+    from bridge.cli.shared import Options
+    from bridge.model.findings import Finding
+    from bridge.sidecar.engine import Engine
+    from bridge.sidecar.launcher import Launcher
+
+_EDITED = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
+"""Commands about the operator's file."""
+
+_REQUESTS = frozenset(
+    ("rollback", "pause", "resume", "retry", "rotate", "resync", "approve", "forget", "render")
+)
+_DEPLOYED = _REQUESTS | {"status", "evidence"}
+"""Commands about the running bridge, which an unfinished edit must not affect."""
+
+_WITHOUT_LOGIN = _REQUESTS | {"policy"}
+
+
+def prepared(options: Options, command: str, given: dict[str, object]) -> Options:
+    """Return the options that a command runs with.
+
+    Args:
+        given: The command's own options.
+    """
+    if command not in _EDITED | _DEPLOYED or given.get("engine") or given.get("own"):
+        return options
+    if not is_launched():
+        if command in _EDITED and os.path.ismount(options.config) and _is_in_a_task():
+            say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
+        return options
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.launcher import Launcher
+
+    launcher = Launcher.of(os.environ)
+    login = command not in _WITHOUT_LOGIN and not (given.get("offline") or given.get("watch"))
+    with open_engine() as engine:
+        running = command in _DEPLOYED and Path(options.config) == launcher.config
+        if running and (deployed := _as_deployed(engine, launcher, login=login)):
+            return replace(options, config=deployed)
+        if login or command in _EDITED:
+            _as_edited(engine, launcher, options, login=login)
+    return options
+
+
+def _is_in_a_task() -> bool:
+    return bool(os.environ.get("BRIDGE_HOST") and this_container())
+
+
+def _as_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str:
+    """Return a copy of the deployed configuration; empty if there is none."""
+    from bridge.sidecar.deployment import CONFIG, adopt_environment, install_secrets
+    from bridge.sidecar.engine import container_spec, mounted_secrets
+
+    service = engine.services(launcher.stack).get(launcher.service)
+    content, container = engine.config(service, CONFIG), container_spec(service)
+    if content is None:
+        return ""
+    adopt_environment(dict(each.partition("=")[::2] for each in container.get("Env") or ()))
+    if login:
+        names = mounted_secrets(container)
+        try:
+            install_secrets(engine.read_secrets(names, service, launcher.stack, launcher.image))
+        except SwarmError as error:
+            say(f"Warning: Vault cannot be asked: {error}", err=True)
+    copy = Path(tempfile.gettempdir(), "deployed.yaml")  # the container's own
+    copy.write_bytes(content)
+    return str(copy)
+
+
+def _as_edited(engine: Engine, launcher: Launcher, options: Options, *, login: bool) -> None:
+    from bridge.sidecar.deployment import Deployment, install_secrets
+
+    deployment = Deployment(engine, launcher, options.config)
+    if deployment.deployed_content not in (None, deployment.content):
+        say(
+            f"Note: the running bridge has another configuration than {options.config};"
+            " `vault-bridge deploy` applies it.",
+            err=True,
+        )
+    if login:
+        install_secrets(deployment.read_secrets())
+
+
+def stack_findings(options: Options) -> list[Finding]:
+    """Return where the configuration does not fit the launcher's stack; nothing without one."""
+    if not is_launched():
+        return []
+    from bridge.sidecar.checks import check_stack
+    from bridge.sidecar.deployment import Deployment
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.launcher import Launcher
+
+    with open_engine() as engine:
+        deployment = Deployment(engine, Launcher.of(os.environ), options.config)
+        return list(check_stack(deployment, options.config))

@@ -1,0 +1,96 @@
+"""Finds what would work in the operator's command and fail in a task of the stack."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from bridge.config.include import read_whole
+from bridge.config.yaml_file import read_any
+from bridge.errors import Exit
+from bridge.model.findings import Finding, Level
+from bridge.model.settings import is_loopback
+from bridge.report.first_config import HTTP
+from bridge.runtime.text_files import decode
+from bridge.sidecar.deployment import CONFIG, Deployment
+from bridge.sidecar.engine import container_of
+
+_USER = 65532
+_SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
+
+
+def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
+    """Report where a configuration does not fit the stack."""
+    for where, message in (
+        *_files(deployment, config),
+        *_addresses(deployment),
+        *_instance(deployment),
+    ):
+        yield Finding(Level.ERROR, where, message, Exit.USAGE)
+    http = deployment.configuration.settings.http
+    if http and http.local and not deployment.stack.publishes:
+        message = "only the bridge's own container reaches it: see `vault-bridge init --publish`"
+        yield Finding(Level.WARNING, "http.listen", message)
+
+
+def _files(deployment: Deployment, config: str) -> Iterator[tuple[str, str]]:
+    settings = deployment.configuration.settings
+    named = dict(_file_keys(read_whole(config).data, ()))
+    if settings.docker.host.startswith("unix://"):
+        named["docker.host"] = settings.docker.host.removeprefix("unix://")
+    for key, file in named.items():
+        path = str(Path(CONFIG).parent / file)
+        if not deployment.stack.provides(path) and path not in (*deployment.rotated, _SYSTEM_CAS):
+            stack_file = deployment.launcher.stack_file
+            yield (
+                key,
+                f"the bridge's containers have no {path}: correct it, or mount it in {stack_file}",
+            )
+    if settings.audit and settings.audit.file:
+        log = Path(settings.audit.file)
+        place = log if os.access(log, os.F_OK) else log.parent
+        if os.access(place, os.F_OK) and not _bridge_may_write(place):
+            yield "audit.file", f"the bridge's user may not write it: `chown {_USER} {place}`"
+
+
+def _file_keys(data: object, keys: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    """Yield each key that names a file, with its value."""
+    if isinstance(data, dict | list):
+        for key, value in data.items() if isinstance(data, dict) else enumerate(data):
+            yield from _file_keys(value, (*keys, str(key)))
+    elif isinstance(data, str) and (keys[-1].endswith("_file") or keys == ("audit", "file")):
+        yield ".".join(keys), data
+
+
+def _bridge_may_write(path: Path) -> bool:
+    found = path.stat()
+    others = stat.S_IWGRP if found.st_gid == _USER else stat.S_IWOTH
+    return bool(found.st_mode & (stat.S_IWUSR if found.st_uid == _USER else others))
+
+
+def _addresses(deployment: Deployment) -> Iterator[tuple[str, str]]:
+    settings = deployment.configuration.settings
+    if is_loopback(urlsplit(settings.vault.address).hostname or ""):
+        yield "vault.address", "in a container this is the container: use the machine's address"
+    http = settings.http
+    if deployment.stack.publishes and not (http and http.token_file and not http.local):
+        yield "http", f"the stack publishes the status page, so it needs `{HTTP}`"
+
+
+def _instance(deployment: Deployment) -> Iterator[tuple[str, str]]:
+    instance, service = deployment.configuration.desired.instance, deployment.service
+    leader = deployment.engine.leader(instance)
+    tasks = deployment.engine.tasks(service) if service else []
+    if leader and leader.container not in filter(None, map(container_of, tasks)):
+        message = (
+            f"the bridge on {leader.host} leads, and is not of the stack"
+            f" {deployment.launcher.stack}: stop it, or name its stack with `init --stack-name`"
+        )
+        yield "instance", message
+    if deployment.deployed_content:
+        former = read_any(CONFIG, decode(deployment.deployed_content)).data.get("instance")
+        if (former := str(former or "default")) != instance:
+            yield "instance", f"it was {former}: no bridge would renew that instance's leases"

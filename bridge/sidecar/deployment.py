@@ -1,0 +1,193 @@
+"""What the operator's files would deploy, compared with what the swarm runs."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+
+from bridge import encode
+from bridge.config import Configuration, load
+from bridge.config.include import read_whole
+from bridge.config.one_file import one_file, written
+from bridge.encode.yaml import dump_compose
+from bridge.errors import ConfigError, Problem
+from bridge.model.labels import origin_of
+from bridge.report.engine_policy import haproxy
+from bridge.report.first_config import MOUNTED
+from bridge.runtime.text_files import decode, read_bytes
+from bridge.sidecar import publishing
+from bridge.sidecar.engine import Engine, Json, container_spec, mounted_secrets, secret_path
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.stack_file import read_stack
+
+CONFIG = "/etc/vault-bridge/bridge.yaml"
+"""The configuration's path in a task."""
+
+IMAGE_ID = "vault-bridge-image-id"
+"""Label of the containers, so that an image that was built again under its tag replaces them."""
+
+HAPROXY = "haproxy:3.0"
+
+GENERATED = "change nothing by hand"
+"""Marks rules for HAProxy that a deploy brings up to date."""
+
+
+def config_content(file: str) -> bytes:
+    """Return a configuration as the single file that a task gets. Raises ``ConfigError``."""
+    if read_whole(file).data.get("include"):
+        return written(one_file(file, None)).encode()
+    return read_bytes(file)
+
+
+def adopt_environment(variables: Mapping[str, str]) -> None:
+    """Give this command the bridge's variables, such as ``VAULT_ADDR`` or ``HTTPS_PROXY``."""
+    os.environ.update({k: v for k, v in variables.items() if not k.startswith("BRIDGE_")})
+
+
+def install_secrets(contents: Mapping[str, bytes]) -> None:
+    """Put secrets where the bridge has them. The launcher mounts a private tmpfs there."""
+    for path, content in contents.items():
+        if Path(os.path.normpath(path)).is_relative_to(MOUNTED):
+            Path(path).parent.mkdir(parents=True, exist_ok=True)
+            Path(path).touch(0o600)
+            Path(path).write_bytes(content)
+
+
+def updated_rules(present: str, generated: str) -> str:
+    """Return this version's rules for HAProxy, with the optional rules that were turned on.
+
+    Rules without the mark ``GENERATED`` are the operator's own, and stay.
+    """
+    if present and GENERATED not in present:
+        return present
+    for line in map(str.strip, present.splitlines()):
+        if line.startswith("http-request allow"):
+            generated = generated.replace(f"# {line}\n", f"{line}\n")
+    return generated
+
+
+class Deployment:
+    """One configuration file with the launcher's stack file. Raises ``ConfigError``.
+
+    Attributes:
+        services: The stack's services in the swarm, by name.
+        service: The bridges' service; None before the first deploy.
+    """
+
+    def __init__(self, engine: Engine, launcher: Launcher, config: str) -> None:
+        self.engine = engine
+        self.launcher = launcher
+        self.stack = read_stack(launcher.stack_file, os.environ)
+        adopt_environment(self.stack.environment)
+        self.content = config_content(config)
+        self.configuration: Configuration = load(config, os.environ)
+        self.services = engine.services(launcher.stack)
+        self.service = self.services.get(launcher.service)
+        self.image_id: str = engine.api.inspect_image(launcher.image)["Id"]
+        self.deployed_content = engine.config(self.service, CONFIG)
+
+    @cached_property
+    def rotated(self) -> dict[str, Json]:
+        """References that the bridge gave its own service, by path. A deploy must keep them."""
+        known, desired = self.engine.secrets(), self.configuration.desired
+        names = {secret.name for secret in desired.secrets}
+        found = {}
+        for reference in container_spec(self.service).get("Secrets") or ():
+            origin = origin_of(known[reference["SecretName"]]["Spec"].get("Labels") or {})
+            if origin and (origin.secret in names or origin.instance != desired.instance):
+                found[secret_path(reference["File"]["Name"])] = reference
+        return found
+
+    def read_secrets(self) -> dict[str, bytes]:
+        """Return the secrets that a new task would have, by their paths."""
+        secrets, launcher = self.stack.secrets, self.launcher
+        names = {path: each.name for path, each in secrets.items() if each.name}
+        names |= mounted_secrets({"Secrets": self.rotated.values()})
+        files = {path: _read(each.file) for path, each in secrets.items() if each.file}
+        return files | self.engine.read_secrets(names, self.service, launcher.stack, launcher.image)
+
+    @cached_property
+    def rules(self) -> dict[str, tuple[Path, str, str]]:
+        """File, present content and new content of each HAProxy's rules, by its service's key."""
+        wanted = {"proxy": ("haproxy.cfg", haproxy())}
+        if http := self.configuration.settings.http:
+            text = publishing.rules(http.port, tls=bool(http.cert_file))
+            wanted[publishing.SERVICE] = publishing.RULES, text
+        found = {}
+        for key, (name, generated) in wanted.items():
+            if key in self.stack.services:
+                file = self.launcher.stack_file.with_name(name)
+                present = decode(_read(file)) if file.exists() else ""
+                found[key] = file, present, updated_rules(present, generated)
+        return found
+
+    def deployed_image(self, key: str) -> str:
+        """Return the image of one of the stack's services; empty if it is not deployed."""
+        service = self.services.get(f"{self.launcher.stack}_{key}")
+        return str(container_spec(service).get("Image", ""))
+
+    def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
+        """Write ``deploy.sh``, which the launcher runs, and the files that it needs.
+
+        Args:
+            images: For the services ``bridge`` and ``proxy``.
+        """
+        override = folder / "override.yml"
+        override.write_text(dump_compose(self._override(folder)), "utf-8")
+        command = [
+            *("env", f"BRIDGE_IMAGE={images['bridge']}", f"HAPROXY_IMAGE={images['proxy']}"),
+            *("docker", "stack", "deploy", "--resolve-image", "changed"),
+            *(["--with-registry-auth"] if registry_auth else []),
+            *("-c", str(self.launcher.stack_file), "-c", str(override)),
+        ]
+        script = f'{encode.shell(*command)} "$@" {encode.shell(self.launcher.stack)}\n'
+        (folder / "deploy.sh").write_text(script, "utf-8")
+
+    def _override(self, folder: Path) -> Json:
+        """Return a Compose file that names Docker configs by content, since none can be changed."""
+        contents = {key: text.encode() for key, (_, _, text) in self.rules.items()}
+        configs = {}
+        for key, content in (contents | {"bridge": self.content}).items():
+            (folder / key).write_bytes(content)
+            configs[key] = self._by_content(key, folder / key)
+        secrets, added = self._secrets()
+        return {
+            **({"version": self.stack.version} if self.stack.version else {}),
+            "services": {"bridge": {"labels": {IMAGE_ID: self.image_id}, "secrets": added}},
+            "configs": configs,
+            "secrets": secrets,
+        }
+
+    def _secrets(self) -> tuple[Json, list[Json]]:
+        """Return definitions of secrets, and the references that the stack file lacks."""
+        secrets: Json = {
+            each.key: self._by_content(each.key, each.file)
+            for each in self.stack.secrets.values()
+            if each.file and each.key == publishing.TOKEN
+        }
+        added = []
+        for path, reference in self.rotated.items():
+            key = name = reference["SecretName"]
+            if path in self.stack.secrets:
+                key = self.stack.secrets[path].key
+            else:
+                file = reference["File"]
+                owner = {"uid": file["UID"], "gid": file["GID"], "mode": file["Mode"]}
+                added.append({"source": key, "target": file["Name"], **owner})
+            secrets[key] = {"external": True, "name": name}
+        return secrets, added
+
+    def _by_content(self, key: str, file: Path) -> Json:
+        digest = hashlib.sha256(self.launcher.stack.encode() + _read(file)).hexdigest()[:12]
+        return {"file": str(file), "name": f"{self.launcher.stack[:40]}_{key}_{digest}"}
+
+
+def _read(file: Path) -> bytes:
+    try:
+        return read_bytes(file)
+    except OSError as error:
+        problem = Problem(str(file), 0, "", f"cannot be read ({error.strerror})")
+        raise ConfigError((problem,)) from None

@@ -1,0 +1,188 @@
+"""The engine with the operator's rights, for calls that the bridge's proxy does not allow."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from base64 import b64decode
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from pathlib import PurePosixPath
+from typing import Any
+
+import docker
+import requests
+from docker.utils import parse_repository_tag
+
+from bridge.errors import SwarmRefused, SwarmUnreachable
+from bridge.model.leadership import Holder, lease_config_name
+from bridge.model.service import STACK
+from bridge.report.first_config import MOUNTED
+
+Json = dict[str, Any]
+
+SOCKET = "unix:///var/run/docker.sock"
+PYTHON = "/opt/vault-bridge/bin/python"
+_RUN = (PYTHON, "-I", "-S", "-c")
+_READ = "import sys; print(*(open(file, 'rb').read().hex() for file in sys.argv[1:]), 'end')"
+_SLEEP = "import time; time.sleep(120)"
+_START_TIMEOUT = 60.0
+
+
+@contextmanager
+def open_engine(host: str = SOCKET) -> Iterator[Engine]:
+    """Connect to the local engine. The SDK's errors in the block become ``SwarmUnreachable``."""
+    try:
+        with closing(docker.APIClient(base_url=host, version="auto")) as api:
+            yield Engine(api)
+    except (docker.errors.DockerException, requests.RequestException) as error:
+        why = getattr(error, "explanation", None) or error
+        raise SwarmUnreachable(f"the engine cannot be used: {why}") from None
+
+
+def container_spec(service: Json | None) -> Json:
+    """Return a service's ``ContainerSpec``; empty without a service."""
+    return dict(service["Spec"]["TaskTemplate"]["ContainerSpec"]) if service else {}
+
+
+def secret_path(target: str) -> str:
+    """Return where a task finds a secret with this target."""
+    return str(PurePosixPath(MOUNTED, target))
+
+
+def mounted_secrets(container: Json) -> dict[str, str]:
+    """Return the names of the Docker secrets in a ``ContainerSpec``, by their paths."""
+    found = container.get("Secrets") or ()
+    return {secret_path(each["File"]["Name"]): each["SecretName"] for each in found}
+
+
+def container_of(task: Json) -> str:
+    """Return the id of a task's container; empty before it has one."""
+    return str((task["Status"].get("ContainerStatus") or {}).get("ContainerID", ""))
+
+
+class Engine:
+    """A manager's engine.
+
+    Attributes:
+        api: The SDK's client, for plain reads.
+    """
+
+    def __init__(self, api: Any) -> None:
+        self.api = api
+
+    def services(self, stack: str) -> dict[str, Json]:
+        """Return the services of a stack by name, with their numbers of tasks."""
+        found = self.api.services(filters={"label": f"{STACK}={stack}"}, status=True)
+        return {each["Spec"]["Name"]: each for each in found}
+
+    def tasks(self, service: Json) -> list[Json]:
+        """Return all tasks of a service, the oldest first."""
+        found = self.api.tasks(filters={"service": service["ID"]})
+        return sorted(found, key=lambda task: task["CreatedAt"])
+
+    def secrets(self) -> dict[str, Json]:
+        """Return all Docker secrets by name."""
+        return {each["Spec"]["Name"]: each for each in self.api.secrets()}
+
+    def config(self, service: Json | None, target: str) -> bytes | None:
+        """Return the content of the Docker config that a service has at a path, if any."""
+        for each in container_spec(service).get("Configs") or ():
+            if each["File"]["Name"] == target:
+                return b64decode(self.api.inspect_config(each["ConfigID"])["Spec"]["Data"])
+        return None
+
+    def leader(self, instance: str) -> Holder | None:
+        """Return the bridge that leads an instance, if any."""
+        try:
+            config = self.api.inspect_config(lease_config_name(instance))
+        except docker.errors.NotFound:
+            return None
+        holder = Holder.read(config["Spec"].get("Labels") or {})
+        return holder if holder and holder.leads(time.time()) else None
+
+    def pinned(self, image: str) -> str:
+        """Return a local image's name with its digest in the registry, if it came from one."""
+        repository, _ = parse_repository_tag(image)
+        for each in self.api.inspect_image(image).get("RepoDigests") or ():
+            name, _, digest = each.partition("@")
+            if name == repository and "/" in name and "@" not in image:
+                return f"{image}@{digest}"
+        return image
+
+    def read_secrets(
+        self, names: Mapping[str, str], service: Json | None, stack: str, image: str
+    ) -> dict[str, bytes]:
+        """Return the contents of Docker secrets, given and returned by their paths.
+
+        Swarm gives a secret only to tasks. So they are read in a local task of ``service`` that has
+        them all, or else in a temporary service on this node.
+        """
+        if not names:
+            return {}
+        node = self.api.info()["Swarm"]["NodeID"]
+        for task in self.tasks(service) if service else ():
+            has = mounted_secrets(task["Spec"]["ContainerSpec"])
+            usable = task.get("NodeID") == node and names.items() <= has.items()
+            if usable and (found := self._read(task, list(names))):
+                return found
+        with self._temporary(names, node, stack, image) as temporary:
+            return self._read_once_started(temporary, list(names))
+
+    def _read_once_started(self, service: Json, paths: list[str]) -> dict[str, bytes]:
+        deadline, why = time.monotonic() + _START_TIMEOUT, ""
+        while not why and time.monotonic() < deadline:
+            for task in self.tasks(service):
+                if found := self._read(task, paths):
+                    return found
+                why = task["Status"].get("Err", "")
+            time.sleep(0.1)
+        raise SwarmRefused(
+            f"no task with the bridge's login starts on this node ({why or 'timed out'})",
+            hint="use a manager whose availability is `active`",
+        )
+
+    def _read(self, task: Json, paths: list[str]) -> dict[str, bytes]:
+        """Return files of a task; nothing if it does not run, or the engine loses the output."""
+        if task["Status"]["State"] == "running":
+            with suppress(docker.errors.APIError, ValueError):
+                made = self.api.exec_create(container_of(task), [*_RUN, _READ, *paths])
+                *contents, end = self.api.exec_start(made["Id"]).decode().split()
+                if end == "end":
+                    return dict(zip(paths, map(bytes.fromhex, contents), strict=True))
+        return {}
+
+    @contextmanager
+    def _temporary(
+        self, names: Mapping[str, str], node: str, stack: str, image: str
+    ) -> Iterator[Json]:
+        known = self.secrets()
+        if missing := sorted(set(names.values()) - known.keys()):
+            raise SwarmRefused(
+                f"the stack needs Docker secrets that do not exist: {', '.join(missing)}",
+                hint="create them with `docker secret create`",
+            )
+        references = [
+            docker.types.SecretReference(known[name]["ID"], name, path)
+            for path, name in names.items()
+        ]
+        template = {
+            "ContainerSpec": {
+                "Image": self.api.inspect_image(image)["Id"],  # Swarm does not pull an id
+                "Command": [*_RUN, _SLEEP],
+                "Secrets": references,
+                "Healthcheck": {"Test": ["NONE"]},
+                "ReadOnly": True,
+                "CapabilityDrop": ["ALL"],
+                "StopSignal": "SIGKILL",
+            },
+            "RestartPolicy": {"Condition": "none"},
+            "Placement": {"Constraints": [f"node.id=={node}"]},
+        }
+        # With the stack's label, `docker stack rm` also removes what a killed command left.
+        name = f"vault-bridge-command-{uuid.uuid4().hex[:8]}"
+        service = self.api.create_service(template, name=name, labels={STACK: stack})
+        try:
+            yield service
+        finally:
+            self.api.remove_service(service["ID"])

@@ -1,0 +1,57 @@
+"""The launcher's text, and what it passes to the commands that it starts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from importlib import resources
+from pathlib import Path
+
+from bridge import encode
+
+MODE = 0o755
+
+
+@dataclass(frozen=True, slots=True)
+class Launcher:
+    """The script that runs commands for one stack.
+
+    Attributes:
+        stack: The stack's name in the swarm.
+        image: The image that commands run in while nothing is deployed.
+    """
+
+    config: Path
+    stack_file: Path
+    stack: str
+    image: str
+
+    @classmethod
+    def of(cls, environ: Mapping[str, str]) -> Launcher:
+        """Return the launcher that started this command."""
+        files = Path(environ["BRIDGE_STACK_CONFIG"]), Path(environ["BRIDGE_STACK_FILE"])
+        return cls(*files, environ["BRIDGE_STACK"], environ["BRIDGE_IMAGE"])
+
+    @property
+    def file(self) -> Path:
+        """Its place. Each configuration in a folder has its own launcher."""
+        stem = self.config.stem
+        return self.config.with_name("vault-bridge" if stem == "bridge" else f"vault-bridge-{stem}")
+
+    @property
+    def service(self) -> str:
+        """The name of the bridges' service."""
+        return f"{self.stack}_bridge"
+
+    def text(self) -> str:
+        """Return the script."""
+        values = {
+            "folder": str(self.config.absolute().parent),
+            "config": self.config.name,
+            "stack_file": self.stack_file.name,
+            "stack": self.stack,
+            "image": self.image,
+        }
+        template = resources.files("bridge.sidecar").joinpath("launcher.sh").read_text("utf-8")
+        return re.sub(r"@(\w+)@", lambda found: encode.shell(values[found[1]]), template)

@@ -1,0 +1,139 @@
+#!/bin/sh
+# Runs vault-bridge from its image, on a swarm manager. `vault-bridge init` wrote this file, and
+# `vault-bridge deploy` keeps it up to date. Link it into your PATH.
+set -eu
+folder=@folder@
+config=@config@
+stack_file=@stack_file@
+stack=@stack@
+last_image=@image@
+
+fail() { echo "Error: $2" >&2; exit "$1"; }
+newline='
+'
+IFS=$newline  # lists have one item on each line
+set -f
+
+beside=$(dirname "$(readlink -f "$0")")
+[ ! -e "$beside/$stack_file" ] || folder=$beside
+command -v docker >/dev/null || fail 4 "docker is not in the PATH"
+engine=${DOCKER_HOST:-$(docker context inspect --format '{{.Endpoints.docker.Host}}')}
+socket=${engine#unix://}
+[ "$socket" != "$engine" ] || fail 2 "docker points to $engine: run this on the manager itself"
+[ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use sudo"
+bridges() {
+  docker ps -q -f status=running -f "label=com.docker.swarm.service.name=${stack}_bridge"
+}
+bridge=$(bridges | head -n 1)  # the newest
+deployed() {
+  docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" \
+    "${stack}_bridge" 2>/dev/null || true
+}
+
+options=''
+add() { options="$options$newline$*"; }
+pass() { for name; do add -e "$name"; done; }  # by name: no value gets into a command line
+variables() { awk -v like="$1" 'BEGIN { for (name in ENVIRON) if (name ~ like) print name }'; }
+variables_in() { grep -asoE -e '[$][{]?[A-Za-z_][A-Za-z0-9_]*' -- "$1" | tr -d '${'; }
+share() {  # shows a path of this machine in the container, unless it would hide the image's own
+  path=$(realpath -s -- "$1" 2>/dev/null || readlink -f -- "$1") || return 0
+  case $path in
+    / | /etc | /opt | /run | /usr | /usr/local | /var | /var/run | *:* | *"$newline"*) return ;;
+    /dev | /dev/* | /proc* | /sys* | /bin | /lib* | /usr/bin | /usr/lib*) return ;;
+    /usr/local/bin | /usr/local/lib* | /opt/vault-bridge | /run/secrets* | *.sock) return ;;
+  esac
+  [ ! -e "$path" ] || add -v "$path:$path"
+}
+
+subcommand='' before='' image=${BRIDGE_IMAGE:-}
+for word; do
+  case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac
+  case $before in
+    --image) image=$word ;;
+    --admin-token-env) pass "$word" ;;
+    -c | --config) ;;
+    --reason | --log-level | --log-format) before=''; continue ;;
+    *) case $word in -*) ;; *) subcommand=${subcommand:-$word} ;; esac ;;
+  esac
+  case $word in
+    - | /dev/stdin) add -i ;;
+    '' | -*) ;;
+    *) share "$(dirname -- "$word")"
+       [ "$before" = --out ] || share "$word" ;;
+  esac
+  before=$word
+done
+image=${image:-$(deployed '{{.Image}}')}
+image=${image:-$last_image}
+
+export BRIDGE_CONFIG="${BRIDGE_CONFIG:-$folder/$config}" BRIDGE_STACK="$stack"
+export BRIDGE_STACK_FILE="$folder/$stack_file" BRIDGE_STACK_CONFIG="$folder/$config"
+export BRIDGE_OPERATOR="${BRIDGE_OPERATOR:-${SUDO_USER:-$(id -un)}}"
+export BRIDGE_HOST="${BRIDGE_HOST:-$(uname -n)}" ENGINE_SOCKET="${ENGINE_SOCKET:-$socket}"
+pass $(variables '^(BRIDGE_|COMP_|_VAULT_BRIDGE_)') HAPROXY_IMAGE TERM COLORTERM NO_COLOR COLUMNS
+pass $(variables_in "$BRIDGE_STACK_FILE")
+for each in "$PWD" "$folder" "$(dirname "$BRIDGE_CONFIG")"; do share "$each"; done
+for each in $(deployed '{{range .Mounts}}{{.Source}}:{{.Target}}{{println}}{{end}}'); do
+  case $each in
+    :* | *:/run/engine | *.sock) ;;
+    /*) [ ! -e "${each%%:*}" ] || add -v "$each" ;;
+    *) [ -z "$bridge" ] || add -v "$each" ;;
+  esac
+done
+case $options in *:/var/lib/vault-bridge*) ;; *) share /var/lib/vault-bridge ;; esac
+if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
+
+network=host
+case $subcommand in
+  check | plan | sync | adopt | notify | status | evidence | deploy)
+    [ -z "$bridge" ] || network=container:$bridge ;;  # names resolve as they do for the bridge
+  run) fail 2 "the stack runs the bridge: use \`vault-bridge deploy\`" ;;
+  health) [ -z "$bridge" ] || exec docker exec "$bridge" vault-bridge "$@" ;;
+  init | wait)  # these use the operator's own access to Vault
+    pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME
+    for each in ${VAULT_CACERT:-} ${VAULT_CAPATH:-} ${VAULT_CLIENT_CERT:-} ${VAULT_CLIENT_KEY:-} \
+      ${BAO_CACERT:-} "${HOME:-}/.vault-token"; do share "$each"; done ;;
+  config | render)  # these substitute variables in the stack files that they are given
+    for word; do [ ! -f "$word" ] || pass $(variables_in "$word"); done ;;
+esac
+
+replace=''
+container() {
+  $replace docker run --rm --read-only --no-healthcheck --log-driver none --userns host \
+    --security-opt no-new-privileges --security-opt label=disable --network "$network" \
+    --user "$(id -u):$(id -g)" --group-add "$(stat -Lc %g "$socket")" --workdir "$PWD" \
+    -v "$socket:/var/run/docker.sock" -v "$socket:/run/engine/engine.sock" \
+    --tmpfs /run/secrets:mode=1777 $options \
+    -e PATH=/opt/vault-bridge/bin -e TMPDIR=/dev/shm -e "BRIDGE_IMAGE=$image" "$image" "$@"
+}
+launch() {
+  container "$@" && return
+  code=$?
+  # Docker's own code 125: the command never started, perhaps since Swarm just stopped that bridge.
+  if [ "$code:$network" != "125:container:$bridge" ] || bridges | grep -q "$bridge"; then
+    exit "$code"
+  fi
+  network=host
+  container "$@"
+}
+if [ "$subcommand" != deploy ]; then
+  [ "$network" != host ] || replace='exec'
+  launch "$@"
+  exit
+fi
+
+# The image has no docker command, so a deploy has three steps: prepare, deploy, wait.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' INT TERM HUP
+add -v "$work:$work" -e "BRIDGE_DEPLOY_FOLDER=$work"
+launch "$@"
+if [ -e "$work/image" ]; then  # the stack file names another image: let that one prepare
+  image=$(cat "$work/image")
+  launch "$@"
+fi
+[ -e "$work/deploy.sh" ] || exit 0
+detach=$(docker stack deploy --help | grep -om1 -e --detach || true)  # newer clients ask for it
+sh "$work/deploy.sh" $detach >&2 || fail 2 "\`docker stack deploy\` failed: correct $BRIDGE_STACK_FILE"
+network=none
+launch "$@"

@@ -1,0 +1,177 @@
+"""Follows a deploy of the bridge's own stack until a new bridge leads."""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+
+from bridge.errors import BridgeError, Exit, SwarmUnreachable
+from bridge.model.leadership import Holder
+from bridge.sidecar.deployment import CONFIG, IMAGE_ID, Deployment
+from bridge.sidecar.engine import Engine, Json, container_of, container_spec, open_engine
+from bridge.sidecar.launcher import Launcher
+
+_FAILURES = 3
+"""Failures for each wanted task after which a service is given up."""
+
+_STOPPED = {
+    "rollback_completed": "Swarm rolled it back",
+    "paused": "Swarm paused its update",
+    "rollback_paused": "Swarm paused its rollback",
+}
+
+
+class DeployFailed(BridgeError):
+    """A service of the stack does not run as it was deployed."""
+
+    exit_code = Exit.ROLL_FAILED
+
+
+class DeployUnfinished(BridgeError):
+    """The stack was deployed, and has not converged yet."""
+
+    exit_code = Exit.HELD
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Expected:
+    """What a deploy has to result in.
+
+    Attributes:
+        config: Digest of the configuration.
+        image: Id of the bridge's image.
+        failed: Ids of tasks that had failed before.
+    """
+
+    instance: str
+    services: list[str]
+    config: str
+    image: str
+    failed: list[str]
+
+    @classmethod
+    def of(cls, deployment: Deployment) -> Expected:
+        """Return it just before the deploy."""
+        tasks = (t for each in deployment.services.values() for t in deployment.engine.tasks(each))
+        return cls(
+            instance=deployment.configuration.desired.instance,
+            services=[f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services],
+            config=_digest(deployment.content),
+            image=deployment.image_id,
+            failed=[task["ID"] for task in tasks if task["Status"].get("Err")],
+        )
+
+
+def up_to_date(service: Json, tasks: Sequence[Json]) -> list[Json]:
+    """Return the tasks that run with the service's present spec, and are meant to stay."""
+    template = service["Spec"]["TaskTemplate"]
+    return [
+        task
+        for task in tasks
+        if task["DesiredState"] == task["Status"]["State"] == "running"
+        and task["Spec"]["ContainerSpec"] == container_spec(service)
+        and all(task["Spec"].get(key) == template.get(key) for key in ("Resources", "Networks"))
+    ]
+
+
+def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) -> str:
+    """Return what a service still waits for; empty once it has converged.
+
+    Args:
+        tasks: All its tasks, the oldest first.
+        earlier: Ids of tasks that had failed before the deploy.
+
+    Raises:
+        DeployFailed: It will not converge.
+    """
+    name = service["Spec"]["Name"]
+    state = (service.get("UpdateStatus") or {}).get("State", "completed")
+    errors = [
+        t["Status"]["Err"] for t in tasks if t["Status"].get("Err") and t["ID"] not in earlier
+    ]
+    cause = f" ({errors[-1]})" if errors else ""
+    hint = f"see `docker service logs {name}`"
+    if state in _STOPPED:
+        raise DeployFailed(f"{name} failed{cause}, and {_STOPPED[state]}", hint=hint)
+    if state == "rollback_started":
+        return f"{name}: rolling back{cause}"
+    ready, wanted = len(up_to_date(service, tasks)), service["ServiceStatus"]["DesiredTasks"]
+    if ready >= max(wanted, 1):
+        return "" if state == "completed" else f"{name}: Swarm monitors the new tasks"
+    if state == "completed" and len(errors) >= _FAILURES * max(wanted, 1):
+        raise DeployFailed(f"{name} does not start{cause}", hint=hint)
+    return f"{name}: {ready} of {wanted} tasks are ready{cause}"
+
+
+def wait(
+    launcher: Launcher, expected: Expected, timeout: float, tell: Callable[[str], None]
+) -> Holder:
+    """Wait until all services have converged and one of the new bridges leads; return that one.
+
+    Raises:
+        DeployFailed: A service will not converge, or somebody deployed something else.
+        DeployUnfinished: The time is over.
+    """
+    deadline, told = time.monotonic() + timeout, list[str]()
+    while True:
+        try:
+            with open_engine() as engine:
+                waits, leader = _observe(engine, launcher, expected)
+        except SwarmUnreachable as error:  # as during an election
+            waits, leader = [str(error)], None
+        if leader:
+            return leader
+        if time.monotonic() > deadline:
+            raise DeployUnfinished(
+                f"the deploy has not finished in time: {'; '.join(waits)}",
+                hint=f"Swarm continues it, see `docker stack ps --no-trunc {launcher.stack}`",
+            )
+        for line in waits:
+            if line not in told:
+                tell(line)
+        told = waits
+        time.sleep(1)
+
+
+def _observe(
+    engine: Engine, launcher: Launcher, expected: Expected
+) -> tuple[list[str], Holder | None]:
+    """Return what is waited for, or else the leader."""
+    services = engine.services(launcher.stack)
+    if gone := sorted(set(expected.services) - services.keys()):
+        raise DeployFailed(f"somebody removed {', '.join(gone)} meanwhile")
+    tasks = {name: engine.tasks(services[name]) for name in expected.services}
+    waits = [waiting_for(services[name], tasks[name], expected.failed) for name in tasks]
+    if any(waits):
+        return list(filter(None, waits)), None
+    service = services[launcher.service]
+    _verify(engine, service, expected)
+    leader = engine.leader(expected.instance)
+    new = map(container_of, up_to_date(service, tasks[launcher.service]))
+    if leader and leader.container in new:
+        return [], leader
+    return [f"{launcher.service}: no new bridge leads yet"], None
+
+
+def _verify(engine: Engine, service: Json, expected: Expected) -> None:
+    """Raise ``DeployFailed`` unless the service has the files and the image that were checked."""
+    name, container = service["Spec"]["Name"], container_spec(service)
+    image = (container.get("Labels") or {}).get(IMAGE_ID)
+    if (image, _digest(engine.config(service, CONFIG))) != (expected.image, expected.config):
+        raise DeployFailed(
+            f"{name} runs with another configuration or image",
+            hint="somebody deployed or rolled it back meanwhile",
+        )
+    tag, _, digest = container["Image"].partition("@")
+    known = engine.api.inspect_image(expected.image).get("RepoDigests") or ()
+    if digest and not any(each.endswith(digest) for each in known):
+        raise DeployFailed(
+            f"{name} runs the registry's {tag}, which differs from this manager's",
+            hint="push yours, and deploy again",
+        )
+
+
+def _digest(content: bytes | None) -> str:
+    return hashlib.sha256(content or b"").hexdigest()

@@ -1,0 +1,121 @@
+"""Reads from the bridge's own stack file what its tasks will have."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from bridge.config.yaml_file import read
+from bridge.errors import NOT_UNDERSTOOD, ConfigError, Problem
+from bridge.report.setup.interpolation import interpolate
+from bridge.sidecar import publishing
+from bridge.sidecar.engine import Json, secret_path
+
+
+@dataclass(frozen=True, slots=True)
+class StackSecret:
+    """A secret of the bridges' service.
+
+    Attributes:
+        key: Its key below ``secrets``.
+        name: Its name in the swarm, if it is external.
+        file: Its file on this machine otherwise.
+    """
+
+    key: str
+    name: str = ""
+    file: Path | None = None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StackFile:
+    """The bridges' service as the stack file defines it.
+
+    Attributes:
+        services: Keys of all services of the stack.
+        secrets: By their paths in a task.
+        mounts: Paths of volumes and Docker configs in a task.
+    """
+
+    version: str
+    services: tuple[str, ...]
+    image: str
+    environment: Mapping[str, str]
+    secrets: Mapping[str, StackSecret]
+    mounts: tuple[str, ...]
+
+    @property
+    def publishes(self) -> bool:
+        """Whether the stack publishes the status page."""
+        return publishing.SERVICE in self.services
+
+    def provides(self, path: str) -> bool:
+        """Return whether the stack puts a path into the bridges' containers."""
+        return any(map(PurePosixPath(path).is_relative_to, (*self.secrets, *self.mounts)))
+
+
+def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
+    """Read the stack file. Raises ``ConfigError``."""
+    source = read(str(file))
+    if source.problems:
+        raise ConfigError(tuple(source.problems))
+    try:
+        data = _substituted(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
+    except ValueError as error:
+        raise ConfigError((Problem(str(file), 0, "", str(error)),)) from None
+    try:
+        bridge = data["services"]["bridge"]
+        secrets = (_long(each) for each in bridge.get("secrets") or ())
+        configs = (_long(each) for each in bridge.get("configs") or ())
+        return StackFile(
+            version=str(data.get("version", "")),
+            services=tuple(data["services"]),
+            image=str(bridge["image"]),
+            environment=_environment(bridge.get("environment") or {}),
+            secrets={
+                secret_path(target): _secret(key, data["secrets"][key], file.parent)
+                for key, target in secrets
+            },
+            mounts=(
+                *(str(PurePosixPath("/", target)) for _, target in configs),
+                *map(_volume_target, bridge.get("volumes") or ()),
+            ),
+        )
+    except NOT_UNDERSTOOD as error:
+        what = f"{error} is not defined" if isinstance(error, KeyError) else "it is not valid"
+        message = f"{what}; `vault-bridge init --existing` prints a working stack"
+        raise ConfigError((Problem(str(file), 0, "services.bridge", message),)) from None
+
+
+def _substituted(value: Any, environ: Mapping[str, str]) -> Any:
+    if isinstance(value, dict):
+        return {key: _substituted(each, environ) for key, each in value.items()}
+    if isinstance(value, list):
+        return [_substituted(each, environ) for each in value]
+    return interpolate(value, environ) if isinstance(value, str) else value
+
+
+def _long(reference: str | Json) -> tuple[str, str]:
+    """Return source and target of a reference in Compose's short or long syntax."""
+    if isinstance(reference, str):
+        return reference, reference
+    return reference["source"], reference.get("target") or reference["source"]
+
+
+def _volume_target(volume: str | Json) -> str:
+    return volume.split(":")[:2][-1] if isinstance(volume, str) else str(volume["target"])
+
+
+def _environment(given: Json | list[str]) -> dict[str, str]:
+    pairs = given.items() if isinstance(given, dict) else (e.partition("=")[::2] for e in given)
+    return {name: str(value) for name, value in pairs if value}
+
+
+def _secret(key: str, definition: Json, folder: Path) -> StackSecret:
+    external = definition.get("external")
+    if not external:
+        return StackSecret(key, file=folder / definition["file"])
+    named = external if isinstance(external, dict) else definition
+    return StackSecret(key, name=named.get("name") or key)
