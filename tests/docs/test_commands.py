@@ -30,16 +30,17 @@ exec "$@"
 
 Json = dict[str, Any]
 
+_SYSTEMD = "docs/how-to/run-with-systemd.md"
 _LEASED = "docs/how-to/rotate-database-credentials.md"
 
 _IMPATIENT = {"bake: 30s": "bake: 1s", "grace: 30s": "grace: 1s"}
 """What a page waits for in production, and what a test waits for."""
 
 
-def run(scene: Scene, page: str, folder: Path, *before: str) -> str:
+def run(scene: Scene, page: str, folder: Path, *before: str, titles=()) -> str:
     """Run a page's commands; returns what they said."""
     done = subprocess.run(
-        [*before, "bash", "-c", script_of(page)],
+        [*before, "bash", "-c", script_of(page, *titles)],
         cwd=folder,
         env=scene.environ(),
         capture_output=True,
@@ -87,10 +88,10 @@ def test_from_hand_rotation_to_the_bridge(scene: Scene) -> None:
 
 
 @pytest.mark.acceptance
-def test_the_quick_start_of_the_readme(scene: Scene, tmp_path: Path) -> None:
+def test_the_quick_start_in_a_shell(scene: Scene, tmp_path: Path) -> None:
     scene.vault.write("secret", "shop/db", password="first")
     elsewhere = ("unshare", "--mount", "sh", "-euc", _ELSEWHERE, "elsewhere", str(scene.folder))
-    said = run(scene, "README.md", ROOT, *elsewhere)
+    said = run(scene, _SYSTEMD, ROOT, *elsewhere, titles=["Quick start"])
     assert "Synced" in said
     assert scene.engine.references("shop_api") == {"db_password": "db_password_v2"}
     eventually(lambda: "first" not in read(scene, "shop_api"))
@@ -152,7 +153,7 @@ def test_rotate_our_own_secret_id(scene: Scene) -> None:
     """After the quick start: the page's commands end the old one, and the bridge goes on."""
     scene.vault.write("secret", "shop/db", password="first")
     elsewhere = ("unshare", "--mount", "sh", "-euc", _ELSEWHERE, "elsewhere", str(scene.folder))
-    both = f"{script_of('README.md')}\n{script_of('docs/how-to/log-in-to-vault.md')}"
+    both = f"{script_of(_SYSTEMD, 'Quick start')}\n{script_of('docs/how-to/log-in-to-vault.md')}"
     done = subprocess.run(
         [*elsewhere, "bash", "-c", f"{both}\nvault-bridge sync"],
         cwd=ROOT,

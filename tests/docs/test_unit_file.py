@@ -93,7 +93,7 @@ _AUTH = {"method": "token", "token_file": "/etc/vault-bridge/token"}
 
 def _page_commands() -> str:
     """Return how the page says that the unit is put in place, but for what follows the log."""
-    page = (ROOT / "docs/how-to/run-as-a-service.md").read_text()
+    page = (ROOT / "docs/how-to/run-with-systemd.md").read_text()
     block = next(b for b in page.split("```sh\n")[1:] if b.startswith("useradd")).split("```")[0]
     lines = [line for line in block.splitlines() if not line.startswith(("cp ", "journalctl"))]
     return "\n".join(lines)

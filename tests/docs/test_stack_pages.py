@@ -1,0 +1,214 @@
+"""The documented life of the stack, from `init` to its removal, with only Docker on the manager."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import tempfile
+from contextlib import ExitStack, closing
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+import pytest
+
+from tests.docs.pages import blocks, instead, script_of, sections
+from tests.support.certificates import Authority
+from tests.support.database import Database
+from tests.support.images import docker, import_bridge, import_haproxy
+from tests.support.manager import Manager
+from tests.support.nodes import MultiNodeSwarm
+from tests.support.relay import Relay
+from tests.support.swarm import PrivateSwarm
+from tests.support.vault import VaultServer
+
+pytestmark = [pytest.mark.delivery, pytest.mark.timeout(1800)]
+
+STACK = "docs/how-to/run-as-a-stack.md"
+ADD = "docs/how-to/add-a-secret.md"
+OWN = "docs/how-to/rotate-its-own-credential.md"
+IMAGE, NEXT = "vault-swarm-bridge:0.1.0", "vault-swarm-bridge:0.2.0"
+
+
+class Site:
+    """Managers, a Vault with a private CA, and the steps of an operator on the first manager."""
+
+    def __init__(self, ending, folder, managers, postgres):
+        nodes = MultiNodeSwarm(folder / "nodes", managers=managers, workers=0)
+        self.nodes, self.folder = ending.enter_context(closing(nodes)), folder
+        self.swarm = nodes.engine("m1")
+        for node in nodes.names:
+            import_bridge(nodes.engine(node), IMAGE)
+            import_haproxy(nodes.engine(node), "haproxy:3.0")
+            nodes.show_socket(node, "/run/docker.sock")
+        self.authority, address = Authority(folder / "ca"), PrivateSwarm.ADDRESS
+        ca = self.authority.file
+        self.vault = VaultServer(folder / "vault", (*self.authority.issue("vault", address), ca))
+        ending.enter_context(closing(self.vault)).start()
+        port = urlsplit(self.vault.address).port
+        ending.enter_context(closing(Relay(nodes.namespace("m1"), address, port)))
+        self.database = ending.enter_context(closing(Database(self.vault, postgres, "stackpages")))
+        login = {"VAULT_ADDR": f"https://{address}:{port}", "VAULT_TOKEN": self.vault.token}
+        self.manager = Manager(nodes, "m1", folder / "home", VAULT_CACERT=str(ca), **login)
+        self.sh = self.manager.sh
+        self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
+
+    def set_up(self, options=""):
+        example, deploy, rotate = blocks(sections("README.md")["Deploy"])
+        offline = "--quiet --no-resolve-image busybox:local"
+        self.sh(instead(example, {"make image\n": "", "busybox": offline}))
+        self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
+        init, _, deploy = deploy.strip().rpartition("\n")
+        said = self.sh(instead(init, {" init ": f" init --ca /etc/vault-bridge/ca.pem {options} "}))
+        assert "does not expire" in said
+        assert said.endswith("vault-bridge deploy\n")
+        assert "vault write" not in said
+        self.hurry()
+        self.manager.edit("bridge.yaml", "# rollout:", "rollout: {bake: 1s}\naudit: {}")
+        self.sh(deploy)
+        assert self.sh(rotate).endswith("second")
+        status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
+        assert status["credential"] == {"ends": None}
+
+    def hurry(self):
+        """Shorten the stack's waits."""
+        for old, new in (
+            ("interval: 30s", "interval: 4s"),
+            ("monitor: 30s", "monitor: 2s"),
+            ("monitor: 10s", "monitor: 2s"),
+        ):
+            self.manager.edit("bridge.yml", old, new)
+
+    def add(self, page, title):
+        entry = re.search(r"```yaml\n(.*?)```", sections(page)[title], re.DOTALL)[1]
+        entry = entry.replace("mount: database", f"mount: {self.database.mount}")
+        self.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}  db_password:\n")
+
+    def bridges(self):
+        return {task["ID"] for task in self.swarm.tasks("bridge_bridge")}
+
+    def add_kv(self):
+        self.sh("vault kv put secret/shop/api key=k-123")
+        self.add(ADD, "From KV")
+        before = self.bridges()
+        assert 'path "secret/data/shop/api"' in self.sh("vault-bridge deploy", 3)
+        assert self.bridges() == before
+        for command, code in (("check", 3), ("plan", 3), ("policy", 0)):
+            said = self.sh(f"vault-bridge {command}", code)
+            assert "shop/api" in said
+            assert "the running bridge has another configuration" in said
+        assert "+ api_key_v1" in self.sh(script_of(ADD))
+        assert not self.bridges() & before
+        assert "another configuration" not in self.sh("vault-bridge sync")
+        assert self.swarm.read("shop_api", "api_key") == ["k-123"] * 2
+
+    def add_role(self):
+        self.database.role("shop")
+        self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
+        self.add(ADD, "From a database role")
+        self.sh(f"{script_of(ADD)}\nvault-bridge sync")
+        self.logs_in()
+
+    def logs_in(self):
+        dsn = urlsplit(self.swarm.read("shop_api", "dsn")[0])
+        login = dsn.username, unquote(dsn.password)
+        refusal = self.database.postgres.can_login(*login, database=self.database.name)
+        assert not refusal
+
+    def deploy_bad_files(self):
+        before = self.swarm.service("bridge_bridge")["Version"]
+        for file, old, new, code, words in (
+            ("bridge.yaml", "field: key}", "feld: key}", 2, "feld"),
+            ("bridge.yaml", "/run/secrets/vault_ca", "./ca.pem", 2, "containers have no"),
+            ("bridge.yml", "vault_ca: {", "vault_ca: {name: absent, ", 3, "do not exist: absent"),
+        ):
+            self.manager.edit(file, old, new)
+            assert words in self.sh(script_of(STACK, "Apply a change"), code)
+            assert "Synced" in self.sh("vault-bridge status")
+            self.manager.edit(file, new, old)
+        assert self.swarm.service("bridge_bridge")["Version"] == before
+
+    def open_page(self):
+        token = self.manager.file("http_token").read_text()
+        places = [f"http://10.123.0.{n + 1}:9180/" for n in range(len(self.nodes.names))]
+        for text in self.manager.browse(places * 2, token):
+            assert "db_password" in text
+        for place in places:
+            assert "401" in self.sh(f"busybox wget -qO- {place}metrics", 1)
+            header = '--header "Authorization: Bearer $(cat /etc/vault-bridge/http_token)"'
+            self.sh(f"busybox wget -qO- {header} {place}metrics | grep '^vault_bridge_leader 1'")
+
+    def roll_back(self):
+        self.sh(script_of(STACK, "Run commands"))
+        assert self.swarm.read("shop_api", "db_password") == ["first"] * 2
+        self.sh("docker service logs --raw bridge_bridge > log.jsonl 2>&1")
+        assert "alice@m1 (declared)" in self.sh("vault-bridge evidence log.jsonl")
+
+    def update_image(self):
+        for engine in map(self.nodes.engine, self.nodes.names):
+            container = docker(engine, "create", IMAGE).strip()
+            docker(engine, "commit", "--change", "LABEL next=1", container, NEXT)
+        self.sh(instead(script_of(STACK, "Update the image"), {"registry.example.net/": ""}))
+        tasks = self.swarm.tasks("bridge_bridge")
+        assert [task["Spec"]["ContainerSpec"]["Image"] for task in tasks] == [NEXT] * 2
+        self.sh("vault-bridge deploy")
+        assert self.bridges() == {task["ID"] for task in tasks}  # I5
+
+    def uninstall(self):
+        self.sh(script_of(STACK, "Uninstall"))
+        assert (
+            self.sh("docker service ls --format '{{.Name}}'; docker config ls -q") == "shop_api\n"
+        )
+        left = self.sh("vault policy list; vault kv list secret")
+        assert "bridge" not in left
+        self.logs_in()
+
+
+@pytest.fixture
+def site(run_directory, postgres, filtered):
+    with ExitStack() as ending:
+        folder = Path(tempfile.mkdtemp(dir=run_directory))
+        yield lambda managers: Site(ending, folder, managers, postgres)
+
+
+@pytest.mark.parametrize("managers", [1, pytest.param(3, marks=pytest.mark.acceptance)])
+def test_from_set_up_to_uninstall(site, managers):
+    site = site(managers)
+    site.set_up("--publish")
+    site.add_kv()
+    site.add_role()
+    site.deploy_bad_files()
+    site.open_page()
+    site.roll_back()
+    site.update_image()
+    for node in site.nodes.names[1:]:  # one of three has no bridge
+        other = Manager(site.nodes, node, site.folder / node)
+        shutil.copytree(site.manager.file(""), other.file(""))
+        assert "accepts the bridge's login" in other.sh("/etc/vault-bridge/vault-bridge check")
+    site.uninstall()
+
+
+@pytest.mark.acceptance
+def test_later_changes(site):
+    """The page is published later, the login is rotated, and a stack whose tasks fail goes back."""
+    site = site(1)
+    site.set_up()
+    said = site.sh("vault-bridge check")
+    assert "warning" not in said.replace("No errors and no warnings", "")
+
+    site.add(OWN, "Set it up")
+    site.sh(script_of(OWN))
+    assert (
+        len(site.vault.call("LIST", "auth/approle/role/swarm-bridge/secret-id")["data"]["keys"])
+        == 1
+    )
+    site.sh(script_of("docs/how-to/status-page.md"))
+    assert site.swarm.references("bridge_bridge")["secret_id"] == "vault_secret_id_v2"
+    site.open_page()
+
+    before = site.bridges()
+    site.manager.edit(
+        "bridge.yml", "    environment:\n", "    command: [nonsense]\n    environment:\n"
+    )
+    assert "Swarm rolled it back" in site.sh("vault-bridge deploy", 5)
+    assert site.bridges() == before
