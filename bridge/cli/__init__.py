@@ -23,6 +23,7 @@ from bridge.cli import (
     begin,
     complete,
     config_files,
+    deploy,
     look,
     prove,
     render,
@@ -48,6 +49,7 @@ def cli() -> None:
 
 for _command in (
     begin.init,
+    deploy.deploy,
     act.run,
     act.sync,
     look.plan,

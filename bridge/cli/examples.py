@@ -14,6 +14,10 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
             "vault-bridge init --existing --apply --admin-token-env VAULT_TOKEN"
         ),
     },
+    "deploy": {
+        "Apply an edit of the configuration": "vault-bridge deploy",
+        "Update the bridge": "vault-bridge deploy --image vault-swarm-bridge:0.2.0",
+    },
     "run": {
         "Run in a terminal, and show each service that is rolled": "vault-bridge run",
         "Run under another supervisor, with warnings only": "vault-bridge run --log-level warning",

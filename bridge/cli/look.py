@@ -190,19 +190,27 @@ def check(options: Options, *, values: bool) -> None:
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
     reads no value, and looks for a field by its name, if Vault grants that.
     """
-    from bridge.check import check as check_all
-    from bridge.config.include import read_whole
     from bridge.report.finding_report import print_findings
 
-    configuration = options.load()
-    found = check_all(configuration.desired, configuration.settings, time.time(), values=values)
-    source = read_whole(options.config)
-    findings = [_placed(finding, source) for finding in found]
+    findings = findings_of(options, options.load(), values=values)
     if options.as_json:
         print_json({"findings": [finding.json() for finding in findings]})
     else:
         print_findings(findings, console())
     sys.exit(max(finding.code for finding in findings))
+
+
+def findings_of(
+    options: Options, configuration: Configuration, *, values: bool = False
+) -> list[Finding]:
+    """Run all checks; each finding has its line in the configuration."""
+    from bridge.check import check as check_all
+    from bridge.cli.launched import stack_findings
+    from bridge.config.include import read_whole
+
+    found = check_all(configuration.desired, configuration.settings, time.time(), values=values)
+    source = read_whole(options.config)
+    return [_placed(finding, source) for finding in (*found, *stack_findings(options))]
 
 
 def _placed(finding: Finding, source: YamlSource) -> Finding:

@@ -15,6 +15,7 @@ from click.core import ParameterSource
 
 from bridge import encode, logs
 from bridge.cli.examples import EXAMPLES
+from bridge.cli.launched import prepared
 from bridge.model.events import Event
 
 if TYPE_CHECKING:
@@ -210,6 +211,7 @@ class _Command(click.Command):
     def invoke(self, ctx: click.Context) -> Any:
         options: Options = ctx.obj
         options.log()
+        ctx.obj = prepared(options, str(self.name), ctx.params)
         return super().invoke(ctx)
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
