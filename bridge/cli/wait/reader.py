@@ -107,7 +107,7 @@ class Reader:
             return {
                 (name, ""): Verdict(Result.HELD, f"it does not mirror {self._path}")
                 if name in found
-                else Verdict(Result.AWAY, f"it has no status")
+                else Verdict(Result.AWAY, "it has no status")
                 for name in self._only - speaking
             }
         if speaking:
@@ -202,7 +202,7 @@ class Reader:
         now = self._vault.health().get("server_time_utc")
         if not isinstance(now, int):
             raise VaultUnreachable("sys/health does not give Vault's time, which dates heartbeats")
-        return now
+        return now + 1  # it is cut to whole seconds
 
     def _split(self, path: str) -> tuple[str, str, str]:
         """Return the mount of a path, the rest of it, and the engine if Vault tells it."""
