@@ -164,13 +164,11 @@ def read_life(raw: Json, now: float) -> Life:
     ends = instant(raw["expire_time"])
     renewal = raw.get("last_renewal")
     given = instant(renewal) if renewal else issued
-    # A caching proxy renews a token for its first TTL, which does not make a custody permanent.
-    extended = round((ends - given) / _NANO) != raw.get("creation_ttl")
     return Life(
         started=now + left - (ends - issued) / _NANO,
         ends=now + left,
         granted=(ends - given) / _NANO,
-        renewed=bool(renewal) and extended,
+        renewed=bool(renewal),
         period=float(raw.get("period") or 0),
         longest=float(raw.get("explicit_max_ttl") or 0),
         failed=failed,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -34,6 +34,7 @@ from bridge.report.journal import Journal
 from bridge.report.lifecycle import Lifecycle
 from bridge.report.news import News
 from bridge.servers.state_config import write_refusals, write_state
+from bridge.servers.vault.background import BackgroundWrites
 from bridge.stand_by import StandBy
 from bridge.swarm_cache import SwarmCache
 from bridge.watch import Watch
@@ -97,6 +98,7 @@ class Reconciler:
         self._memory = Memory()
         self._reviewed: PlanFile | None = None
         self._begun: set[str] = set()
+        self._writes = BackgroundWrites(wiring.vault, wiring.work)
         self._applier = Applier(
             wiring.vault,
             wiring.swarm,
@@ -105,6 +107,7 @@ class Reconciler:
             fence=wiring.lead.fence,
             whole=wiring.cancellation.whole,
             tell=self._tell,
+            writes=self._writes,
         )
 
     @property
@@ -117,13 +120,15 @@ class Reconciler:
         """When a cycle has to ask Vault again, seconds since the epoch."""
         return self._watch.due
 
-    def watching(self, ring: Callable[[], object]) -> AbstractContextManager[None]:
-        """Watch Vault beside the cycles until the block ends.
+    @contextmanager
+    def watching(self, ring: Callable[[], object]) -> Iterator[None]:
+        """Watch Vault, and finish slow writes, beside the cycles until the block ends.
 
         Args:
             ring: Wakes the loop when there is a change.
         """
-        return self._watch.watching(ring)
+        with self._watch.watching(ring), self._writes.enabled(ring):
+            yield
 
     def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what is known about Vault, for a command beside this bridge; safe in any thread.
@@ -168,6 +173,7 @@ class Reconciler:
             self._memory = Memory()
             self._watch.forget()
             self._auditor.forget()
+            self._writes.forget()
         return leads
 
     def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:

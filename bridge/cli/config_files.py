@@ -39,6 +39,8 @@ def show(options: Options, *, resolved: bool) -> None:
 
     options.load()
     whole = one_file(options.config, os.environ if resolved else None)
+    if proxy := whole["vault"].get("proxy"):
+        whole["vault"]["proxy"] = re.sub(r"//.*@", "//REDACTED@", proxy)
     if options.as_json:
         print_json(for_json(whole))
     else:

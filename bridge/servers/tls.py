@@ -86,7 +86,9 @@ def causes(error: BaseException | None) -> Iterator[BaseException]:
     """Yield an error and those that led to it."""
     while error is not None:
         yield error
-        error = error.__cause__ or error.__context__
+        # urllib3 has an alert that follows the handshake only among its error's arguments.
+        wrapped = next((each for each in error.args if isinstance(each, BaseException)), None)
+        error = error.__cause__ or error.__context__ or wrapped
 
 
 def tls_reason(error: BaseException) -> str:
