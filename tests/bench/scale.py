@@ -35,7 +35,7 @@ MEMORY = ((1000, 60.0), (5000, 80.0), (10_000, 120.0))
 READS_A_SECOND = 500.0
 """How often the stub is asked: what it can answer beside what is measured."""
 
-_HVAC = """
+HVAC_LOOP = """
 import sys, hvac
 client = hvac.Client(url=sys.argv[1], token="t")
 for _ in range(int(sys.argv[3])):
@@ -186,7 +186,7 @@ def idling(count: int, memory: float | None = None, rounds: int = 0) -> Iterator
             if rounds:
                 reads = rounds * count / 1000
                 ours = idle.rounds(rounds) / reads
-                for name, script, limit in (("hvac", _HVAC, 1.0), ("urllib3", _URLLIB3, 4.0)):
+                for name, script, limit in (("hvac", HVAC_LOOP, 1.0), ("urllib3", _URLLIB3, 4.0)):
                     arguments = ("-c", script, idle.vault.address, str(count))
                     none, all_ = (least_cpu(1, *arguments, n, "/db") for n in ("0", str(rounds)))
                     yield Figure(
@@ -216,7 +216,7 @@ def listing(count: int, rounds: int) -> Iterator[Figure]:
             idle.rounds(2)
             reads = rounds * count / 1000
             ours = idle.rounds(rounds) / reads
-            arguments = ("-c", _HVAC, idle.vault.address, str(count))
+            arguments = ("-c", HVAC_LOOP, idle.vault.address, str(count))
             none, all_ = (least_cpu(1, *arguments, n, "") for n in ("0", "2"))
             yield Figure(
                 what=f"1,000 paths, listed, at rest, {count} paths",

@@ -1,0 +1,163 @@
+"""Measures how soon a write to Vault reaches a service's spec, and what an idle ``sync`` costs."""
+
+from __future__ import annotations
+
+import argparse
+import random
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from datetime import datetime
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+from bridge.model.timestamps import instant
+from tests.bench.figures import Figure, least_cpu, print_table
+from tests.bench.scale import HVAC_LOOP
+from tests.bench.stubs import EngineStub, VaultStub, configuration
+from tests.support.lab import BridgeProcess, Lab
+from tests.support.processes import RunDirectory, eventually
+from tests.support.proxy import Exchange, Phase, Proxy
+from tests.support.swarm import PrivateSwarm
+from tests.support.vault import VaultServer
+
+ROTATIONS = 9
+
+
+@contextmanager
+def _lab(paths: int) -> Iterator[tuple[Lab, Proxy]]:
+    """Yield real servers with mirrored paths, of which a service uses `db`, and Vault's proxy."""
+    with (
+        closing(RunDirectory()) as directory,
+        closing(PrivateSwarm(directory.path / "swarm")) as swarm,
+        closing(VaultServer(directory.path / "vault")) as vault,
+    ):
+        vault.start()
+        with closing(Lab(directory.path, swarm, vault)) as lab:
+            proxy, _ = lab.through_proxies()
+            lab.docker_host = swarm.host
+            lab.service("api", replicas=1)
+            lab.secret("db", {"api": {}})
+            lab.rotate("db")
+            for number in range(1, paths):
+                lab.secret(f"s{number}", {}, kv={"path": f"s{number}/db"})
+                lab.rotate(f"s{number}/db")
+            lab.settings(poll={})
+            lab.sync()
+            auth = {"method": "token", "token_file": str(lab.token_file)}
+            lab.settings(vault={"address": lab.vault_address, "auth": auth})
+            yield lab, proxy
+
+
+def _start(lab: Lab, proxy: Proxy, paths: int) -> BridgeProcess:
+    """Start a bridge, and wait until it has read all paths."""
+    before, bridge = len(proxy.exchanges), lab.start()
+    eventually(lambda: len({e.path for e in proxy.exchanges[before:] if "/metadata/" in e.path}) >= paths)
+    time.sleep(2)
+    return bridge
+
+
+def _rotations(
+    lab: Lab, proxy: Proxy, bridge: BridgeProcess, *, trigger: bool = False
+) -> Iterator[tuple[float, float]]:
+    """Yield the seconds until the spec is updated: from the write, and from the poll that saw it."""
+    requests: list[tuple[float, str]] = []
+
+    def note(exchange: Exchange, phase: Phase) -> None:
+        if phase == Phase.AFTER:
+            requests.append((time.time(), exchange.path))
+
+    proxy.hook = note
+    for version in range(2, ROTATIONS + 2):
+        time.sleep(1 + random.random())  # a write comes at any point of the period
+        written = time.time()
+        lab.rotate("db")
+        if trigger:
+            lab.vault.write(lab.mount, "trigger", paths=f"{lab.mount}/db")
+        bridge.wait_for("good", docker_secret=lab.name(f"db_v{version}"))
+        updated = instant(lab.swarm.service(lab.name("api"))["UpdateStatus"]["StartedAt"]) / 1e9
+        read = min(at for at, path in requests if path.endswith(f"/db?version={version}"))
+        noticed = max(at for at, path in requests if path.endswith("/metadata/db") and at < read)
+        yield updated - written, updated - noticed
+
+
+def latency() -> Iterator[Figure]:
+    """Measure one path that is polled each second."""
+    with _lab(1) as (lab, proxy):
+        lab.settings(poll={"interval": "1s"})
+        whole, own = zip(*_rotations(lab, proxy, _start(lab, proxy, 1)), strict=True)
+    yield Figure(what="write to updated spec, interval 1s", ours=median(whole), unit="s", limit=0.66)
+    yield Figure(what="noticed to updated spec", ours=median(own) * 1000, unit="ms", limit=100)
+
+
+def _requests_a_minute(proxy: Proxy) -> int:
+    before = len(proxy.exchanges)
+    time.sleep(60)
+    return len(proxy.exchanges) - before
+
+
+def load() -> Iterator[Figure]:
+    """Count the requests of a bridge at rest with the default settings."""
+    for paths, limit in ((10, 130), (100, 220)):
+        with _lab(paths) as (lab, proxy):
+            _start(lab, proxy, paths)
+            count = _requests_a_minute(proxy)
+        yield Figure(what=f"requests at rest, {paths} paths", ours=count, unit="/min", limit=limit)
+
+
+def triggered() -> Iterator[Figure]:
+    """Measure 1,000 paths with a long interval and a trigger."""
+    with _lab(1000) as (lab, proxy):
+        lab.settings(poll={"interval": "5m", "trigger": {"mount": lab.mount, "path": "trigger"}})
+        bridge = _start(lab, proxy, 1000)
+        rest = time.monotonic() + 150  # regular polls begin half an interval after the first read
+        slowest = max(whole for whole, _ in _rotations(lab, proxy, bridge, trigger=True))
+        time.sleep(max(0.0, rest - time.monotonic()))
+        count = _requests_a_minute(proxy)
+    yield Figure(what="trigger to updated spec, 1000 paths, slowest", ours=slowest, unit="s", limit=2)
+    yield Figure(what="requests at rest, 1000 paths, 5m, trigger", ours=count, unit="/min", limit=300)
+
+
+def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
+    """Measure a ``sync`` with nothing to do, and a bare loop, both as processes over stubs."""
+    with (
+        TemporaryDirectory() as folder,
+        closing(VaultStub(paths)) as vault,
+        closing(EngineStub(Path(folder, "engine.sock"), paths, services)),
+    ):
+        for max_rps in (50, 10_000):
+            file = configuration(
+                Path(folder),
+                paths,
+                services,
+                vault={"address": vault.address, "max_rps": max_rps},
+                docker={"host": f"unix://{folder}/engine.sock"},
+            )
+            command = ("-m", "bridge", "-c", str(file), "sync")
+            subprocess.run([sys.executable, *command], check=True, capture_output=True)
+            yield Figure(
+                what=f"idle `sync`, {paths}/{services}, max_rps {max_rps}",
+                ours=least_cpu(3, *command),
+                unit="CPU-s",
+                limit=2.0,
+                control="a bare hvac loop",
+                theirs=least_cpu(3, "-c", HVAC_LOOP, vault.address, str(paths), "1", "/db"),
+            )
+
+
+_MEASURES = {each.__name__: each for each in (latency, sync, load, triggered)}
+
+
+def all_figures() -> Iterator[Figure]:
+    """Measure everything here."""
+    for measure in _MEASURES.values():
+        yield from measure()
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("only", nargs="?", choices=_MEASURES)
+    print_table(_MEASURES.get(parser.parse_args().only, all_figures)())
