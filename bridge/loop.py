@@ -319,6 +319,7 @@ class Loop:
                     progress(self._report(step, began))
                 if end is not None and self._clock.boot() >= end:
                     break
+                self._wait_for_first_read(step, end)
                 self._pause(self.pause_after(step, end))
                 began = self._clock.boot()
                 with suppress(Cancelled):
@@ -326,6 +327,12 @@ class Loop:
         if progress:
             progress(self._report(step, began))
         return step.plan, step.plan.finished
+
+    def _wait_for_first_read(self, step: Step, end: float | None) -> None:
+        """Skip idle cycles while paths are still unread, until a renewal or the end is due."""
+        if not (step.plan.chains or step.plan.rolling):
+            idle = replace(step, plan=replace(step.plan, holds=()))
+            self._reconciler.wait_for_vault(self.pause_after(idle, end))
 
     def _prompt_leader(self, step: Step) -> None:
         """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""

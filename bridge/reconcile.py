@@ -130,6 +130,10 @@ class Reconciler:
         with self._watch.watching(ring), self._writes.enabled(ring):
             yield
 
+    def wait_for_vault(self, seconds: float) -> None:
+        """Wait until every path was read once, for so many seconds at most."""
+        self._watch.wait_for_vault(seconds)
+
     def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what is known about Vault, for a command beside this bridge; safe in any thread.
 

@@ -86,7 +86,7 @@ class VaultWatcher:
         self._recent, self._throttle = RecentChanges(), throttle.Throttle()
         self._failing: set[Source] = set()
         self._named: set[Source] = set()
-        self._triggered = ""
+        self._triggered, self._has_changed = "", False
         self._units, self._logins = Units(self._sources), 0
         self._fresh_from, self._stale = 0.0, set[Source]()
         units = self._units.at(clock.boot())
@@ -118,6 +118,12 @@ class VaultWatcher:
                 self._lookups = requests
                 self._lay_out(self._clock.boot())
             return self._pace.lookups
+
+    def take_changed(self) -> bool:
+        """Return whether a path has changed since the previous call."""
+        with self._changed:
+            changed, self._has_changed = self._has_changed, False
+            return changed
 
     def take_lookups_asked(self) -> bool:
         """Return whether the trigger has named a role since the previous call."""
@@ -229,12 +235,18 @@ class VaultWatcher:
                 self._active = True
                 self._changed.notify_all()
             if self._watched:
-                self._wait(stopping)
+                patience, self._patience = self._patience, 0.0
+                self._wait(patience, stopping)
                 return
         self.catch_up()
 
-    def _wait(self, stopping: Callable[[], bool]) -> None:
-        end, self._patience = self._clock.boot() + self._patience, 0.0
+    def wait_for_all(self, seconds: float, stopping: Callable[[], bool]) -> None:
+        """Wait until the threads have read every path once, for so many seconds at most."""
+        with self._changed:
+            self._wait(seconds, stopping)
+
+    def _wait(self, seconds: float, stopping: Callable[[], bool]) -> None:
+        end = self._clock.boot() + seconds
         while not self._answers.complete and not stopping():
             left = end - self._clock.boot()
             if left <= 0:
@@ -402,6 +414,7 @@ class VaultWatcher:
         with self._changed:
             now = self._clock.boot()
             news = self._note(unit, seen, started, up=up)
+            awaited = bool(self._stale)
             if started >= self._fresh_from:
                 self._stale.difference_update(unit)
             if self._answers.down:
@@ -414,7 +427,8 @@ class VaultWatcher:
                 self._schedule.want(outdated, now)
                 self._read_sooner(unit, seen, started)
             wakes = news or self._tells_first(now)
-            self._answered.notify_all()
+            if self._answers.complete or awaited:
+                self._answered.notify_all()
         if wakes:
             self._ring()
 
@@ -424,6 +438,7 @@ class VaultWatcher:
         changed = [s for s in self._answers.changed(seen) if not isinstance(seen[s], PathList)]
         held_back = self._answers.held_back if changed else 0
         news = self._answers.note(seen, started, now, up=up)
+        self._has_changed |= news and bool(changed)
         if changed and auto:
             self._recent.add(changed, now)
             if held_back <= 1 < self._answers.held_back:

@@ -15,9 +15,9 @@ from bridge.clock import Clock
 from bridge.config import Configuration
 from bridge.decide.resolve import Asked, resolve
 from bridge.lease_lookups import REQUESTS, Lookups
-from bridge.model.actions import MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.actions import CreateSecret, MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.leased import GenerationView
-from bridge.model.memory import Outcome
+from bridge.model.memory import Outcome, Result
 from bridge.model.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.source import Source
@@ -63,7 +63,7 @@ class Watch:
         self._verifier = Verifier()
         self._lookups = Lookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
-        self._lookups_due = 0.0
+        self._lookups_due, self._created = 0.0, False
         self._generations: Mapping[str, GenerationView] = {}
 
     @contextmanager
@@ -75,6 +75,10 @@ class Watch:
         """
         with self._watcher.watching(ring), self._verifier.watching(ring):
             yield
+
+    def wait_for_vault(self, seconds: float) -> None:
+        """Wait until every path was read once, for so many seconds at most."""
+        self._watcher.wait_for_all(seconds, self._stopping)
 
     def pause(self) -> None:
         """Send no requests to Vault and to services until the next look: another bridge leads."""
@@ -119,8 +123,10 @@ class Watch:
             self._watcher.forget_all()
             self._lookups_due = 0.0
         self._watcher.go_on(self._stopping)
+        # Actions need a whole look. Where one is likely, a partial look would only cost a decision.
+        acts, self._created = self._watcher.take_changed() or self._created, False
         view = self._watcher.view()
-        swarm = self.swarm.look()
+        swarm = self.swarm.look_at_all() if acts else self.swarm.look()
         view, asked = self._follow(World(view, swarm))
         now = self._clock()
         if self._watcher.take_lookups_asked() or now >= self._lookups_due:
@@ -177,6 +183,8 @@ class Watch:
                     self._watcher.forget(self._sources_of(concerns(outcome.action)[0]))
                 case TendGeneration(secret_id=secret_id):
                     self._lookups.forget([secret_id])
+                case CreateSecret() if outcome.result == Result.DONE:
+                    self._created = True
                 case _:
                     pass
 
