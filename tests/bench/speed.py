@@ -9,7 +9,6 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from datetime import datetime
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -55,7 +54,9 @@ def _lab(paths: int) -> Iterator[tuple[Lab, Proxy]]:
 def _start(lab: Lab, proxy: Proxy, paths: int) -> BridgeProcess:
     """Start a bridge, and wait until it has read all paths."""
     before, bridge = len(proxy.exchanges), lab.start()
-    eventually(lambda: len({e.path for e in proxy.exchanges[before:] if "/metadata/" in e.path}) >= paths)
+    eventually(
+        lambda: len({e.path for e in proxy.exchanges[before:] if "/metadata/" in e.path}) >= paths
+    )
     time.sleep(2)
     return bridge
 
@@ -63,7 +64,7 @@ def _start(lab: Lab, proxy: Proxy, paths: int) -> BridgeProcess:
 def _rotations(
     lab: Lab, proxy: Proxy, bridge: BridgeProcess, *, trigger: bool = False
 ) -> Iterator[tuple[float, float]]:
-    """Yield the seconds until the spec is updated: from the write, and from the poll that saw it."""
+    """Yield seconds until the spec is updated: from the write, and from the poll that saw it."""
     requests: list[tuple[float, str]] = []
 
     def note(exchange: Exchange, phase: Phase) -> None:
@@ -89,7 +90,9 @@ def latency() -> Iterator[Figure]:
     with _lab(1) as (lab, proxy):
         lab.settings(poll={"interval": "1s"})
         whole, own = zip(*_rotations(lab, proxy, _start(lab, proxy, 1)), strict=True)
-    yield Figure(what="write to updated spec, interval 1s", ours=median(whole), unit="s", limit=0.66)
+    yield Figure(
+        what="write to updated spec, interval 1s", ours=median(whole), unit="s", limit=0.66
+    )
     yield Figure(what="noticed to updated spec", ours=median(own) * 1000, unit="ms", limit=100)
 
 
@@ -117,8 +120,12 @@ def triggered() -> Iterator[Figure]:
         slowest = max(whole for whole, _ in _rotations(lab, proxy, bridge, trigger=True))
         time.sleep(max(0.0, rest - time.monotonic()))
         count = _requests_a_minute(proxy)
-    yield Figure(what="trigger to updated spec, 1000 paths, slowest", ours=slowest, unit="s", limit=2)
-    yield Figure(what="requests at rest, 1000 paths, 5m, trigger", ours=count, unit="/min", limit=300)
+    yield Figure(
+        what="trigger to updated spec, 1000 paths, slowest", ours=slowest, unit="s", limit=2
+    )
+    yield Figure(
+        what="requests at rest, 1000 paths, 5m, trigger", ours=count, unit="/min", limit=300
+    )
 
 
 def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:

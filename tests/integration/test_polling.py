@@ -93,6 +93,7 @@ def test_check_gives_the_daily_load_and_tries_the_trigger(lab):
     assert "poll.trigger" in lab.run("check", code=2).stderr
 
 
+@pytest.mark.delivery
 def test_commands_beside_a_quiet_bridge_see_the_latest_write(lab):
     """More paths than the bridge reads again for a command unasked."""
     count = 80
@@ -126,7 +127,7 @@ def test_under_a_quota_polling_slows_and_the_lease_lives(lab, leased_database):
     _paths(lab, 30)
     leased = leased_database(services=(), default_ttl="12s", poll={"interval": "1s"})
     bridge = lab.start()
-    eventually(lambda: len(bridge.lines("mirrored")) == 31)
+    eventually(lambda: len(bridge.lines("mirrored")) >= 30 and leased.newest() == 1)
     quota = f"sys/quotas/rate-limit/{lab.name('quota')}"
     lab.vault.put("sys/quotas/config", rate_limit_exempt_paths=[quota, "sys/health"])
     lab.vault.put(quota, rate=8)

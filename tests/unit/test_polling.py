@@ -129,7 +129,7 @@ def test_a_request_under_way_does_not_answer_a_later_trigger():
     [
         Load(10, lookups=20),
         Load(10, lookups=2),
-        Load(10, pairs=10),
+        Load(10, extra=10),
         Load(10, urgent=10),
         Load(10, urgent=1),
         Load(11, lists=10),

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from bridge.model.settings import Settings
 from bridge.model.source import Source
+from bridge.sources.database.source import DatabaseRole
 from bridge.sources.folder import Unit
 from bridge.sources.static.source import StaticRoles
 from bridge.vault_schedule import (
@@ -44,14 +45,14 @@ class Load:
     Attributes:
         units: One for each path, role, tree, or folder that is read whole.
         urgent: Those of the units that are single static roles.
-        pairs: A second one for each pair of static roles.
+        extra: A second one for each pair of static roles, and for each dynamic role's mount.
         lists: One for each subfolder of a tree.
         lookups: For leases and their custody tokens.
     """
 
     units: int
     urgent: int = 0
-    pairs: int = 0
+    extra: int = 0
     lists: int = 0
     lookups: int = 0
 
@@ -60,8 +61,9 @@ class Load:
         """Count the requests for these units."""
         sources = [unit.sources[0] for unit in units]
         urgent = sum(source.is_renewed_by_vault for source in sources)
-        pairs = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
-        return cls(len(units), urgent, pairs, lists, lookups)
+        extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
+        extra += sum(isinstance(source, DatabaseRole) for source in sources)
+        return cls(len(units), urgent, extra, lists, lookups)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -86,7 +88,7 @@ def pace_of(load: Load, settings: Settings) -> Pace:
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
     brisk = watch_period(interval, with_lists(load.units, load.lists), max_rps)
     period = urgent = lookups = brisk
-    plain = load.units - load.urgent + load.pairs
+    plain = load.units - load.urgent + load.extra
     if interval is None:
         total = plain + load.urgent + load.lists + load.lookups
         even = max(brisk, min(total / QUIET_RPS, LONGEST_PERIOD))
