@@ -23,7 +23,7 @@ tests:
         service: api
       exp_annotations:
         summary: api failed on the new version of db
-        description: The version is set aside, and the service is on the former one or goes back to it.
+        description: The version is set aside, and the service is rolled back.
         runbook_url: docs/how-to/runbook.md#vaultbridgerollfailed
   - eval_time: 6m
     alertname: VaultBridgeRollFailed
@@ -45,7 +45,7 @@ tests:
         secret: db
       exp_annotations:
         summary: Three credentials of db failed one after the other
-        description: No further one is made by itself, and the one in use has an end.
+        description: The bridge has stopped issuing credentials, and the credential in use will expire.
         runbook_url: docs/how-to/runbook.md#vaultbridgegenerationsfailed
   - eval_time: 6m
     alertname: VaultBridgeGenerationsFailed
@@ -102,7 +102,7 @@ tests:
         secret: db
       exp_annotations:
         summary: db is paused for a day
-        description: A pause holds each rotation up, and nobody ends it but an operator.
+        description: Nothing rotates until an operator lifts the pause.
         runbook_url: docs/how-to/runbook.md#vaultbridgepaused
   - eval_time: 26h
     alertname: VaultBridgePaused
@@ -147,7 +147,7 @@ tests:
         reason: RenewalFailed
       exp_annotations:
         summary: 'The credential of db is in danger: RenewalFailed'
-        description: Services fail when it ends before another one has taken its place.
+        description: Services fail if it expires before it is replaced.
         runbook_url: docs/how-to/runbook.md#vaultbridgeleaseindanger
   - eval_time: 8m
     alertname: VaultBridgeLeaseInDanger
@@ -170,7 +170,7 @@ tests:
         job: bridge
         secret: db
       exp_annotations:
-        summary: The newest credential of db ends within a minute
+        summary: The newest credential of db expires within a minute
         description: It should have been renewed long before. Leases of less than two minutes are always so.
         runbook_url: docs/how-to/runbook.md#vaultbridgeleaseendssoon
 - interval: 1m
@@ -200,8 +200,8 @@ tests:
         secret: db
         reason: RevocationFailed
       exp_annotations:
-        summary: 'A credential of db can neither be kept nor ended: RevocationFailed'
-        description: One that cannot be ended may still be valid; one that cannot be kept holds the rotation up.
+        summary: 'A credential of db cannot be renewed or revoked: RevocationFailed'
+        description: A former credential may still be valid, or a new credential cannot be rolled out.
         runbook_url: docs/how-to/runbook.md#vaultbridgecustodystuck
   - eval_time: 32m
     alertname: VaultBridgeCustodyStuck
@@ -222,7 +222,7 @@ tests:
         job: bridge
       exp_annotations:
         summary: Vault cannot be used
-        description: Services stay on what they have. Leases cannot be renewed meanwhile.
+        description: Services keep their versions. Leases cannot be renewed meanwhile.
         runbook_url: docs/how-to/runbook.md#vaultbridgevaultaway
   - eval_time: 14m
     alertname: VaultBridgeVaultAway
@@ -308,7 +308,7 @@ tests:
         job: bridge
         instance: a
       exp_annotations:
-        summary: No cycle of the bridge at a has ended for five minutes
+        summary: No cycle of the bridge at a has finished for five minutes
         description: A bridge that stands by runs cycles, too.
         runbook_url: docs/how-to/runbook.md#vaultbridgestuck
   - eval_time: 14m
@@ -351,7 +351,7 @@ tests:
         severity: warning
         job: bridge
       exp_annotations:
-        summary: The bridge's own credential for Vault ends within a week
+        summary: The bridge's own credential for Vault expires within a week
         description: Without another one it can log in no more.
         runbook_url: docs/how-to/runbook.md#vaultbridgecredentialends
   - eval_time: 13m

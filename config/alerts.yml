@@ -11,14 +11,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} failed on the new version of {{ $labels.secret }}"
-          description: The version is set aside, and the service is on the former one or goes back to it.
+          description: The version is set aside, and the service is rolled back.
           runbook_url: docs/how-to/runbook.md#vaultbridgerollfailed
       - alert: VaultBridgeGenerationsFailed
         expr: max by (job, secret) (vault_bridge_holds{reason="GenerationsFailed"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "Three credentials of {{ $labels.secret }} failed one after the other"
-          description: No further one is made by itself, and the one in use has an end.
+          description: The bridge has stopped issuing credentials, and the credential in use will expire.
           runbook_url: docs/how-to/runbook.md#vaultbridgegenerationsfailed
       - alert: VaultBridgeSecretHeld
         expr: >-
@@ -36,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }} is paused for a day"
-          description: A pause holds each rotation up, and nobody ends it but an operator.
+          description: Nothing rotates until an operator lifts the pause.
           runbook_url: docs/how-to/runbook.md#vaultbridgepaused
       - alert: VaultBridgeRotationOverdue
         expr: max by (job, secret) (vault_bridge_secret_overdue) > 0
@@ -56,13 +56,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The credential of {{ $labels.secret }} is in danger: {{ $labels.reason }}"
-          description: Services fail when it ends before another one has taken its place.
+          description: Services fail if it expires before it is replaced.
           runbook_url: docs/how-to/runbook.md#vaultbridgeleaseindanger
       - alert: VaultBridgeLeaseEndsSoon
         expr: max by (job, secret) (vault_bridge_lease_expires_timestamp_seconds) - time() < 60
         labels: {severity: critical}
         annotations:
-          summary: "The newest credential of {{ $labels.secret }} ends within a minute"
+          summary: "The newest credential of {{ $labels.secret }} expires within a minute"
           description: It should have been renewed long before. Leases of less than two minutes are always so.
           runbook_url: docs/how-to/runbook.md#vaultbridgeleaseendssoon
       - alert: VaultBridgeCustodyStuck
@@ -72,8 +72,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A credential of {{ $labels.secret }} can neither be kept nor ended: {{ $labels.reason }}"
-          description: One that cannot be ended may still be valid; one that cannot be kept holds the rotation up.
+          summary: "A credential of {{ $labels.secret }} cannot be renewed or revoked: {{ $labels.reason }}"
+          description: A former credential may still be valid, or a new credential cannot be rolled out.
           runbook_url: docs/how-to/runbook.md#vaultbridgecustodystuck
 
       # --- servers and the bridge itself ----------------------------------------------------------
@@ -83,7 +83,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Vault cannot be used
-          description: Services stay on what they have. Leases cannot be renewed meanwhile.
+          description: Services keep their versions. Leases cannot be renewed meanwhile.
           runbook_url: docs/how-to/runbook.md#vaultbridgevaultaway
       - alert: VaultBridgeSwarmAway
         expr: vault_bridge_swarm_up == 0
@@ -113,7 +113,7 @@ groups:
         expr: time() - vault_bridge_last_cycle_timestamp_seconds > 300
         labels: {severity: critical}
         annotations:
-          summary: "No cycle of the bridge at {{ $labels.instance }} has ended for five minutes"
+          summary: "No cycle of the bridge at {{ $labels.instance }} has finished for five minutes"
           description: A bridge that stands by runs cycles, too.
           runbook_url: docs/how-to/runbook.md#vaultbridgestuck
       - alert: VaultBridgeConfigurationRefused
@@ -128,7 +128,7 @@ groups:
         expr: min by (job) (vault_bridge_credential_expires_timestamp_seconds) - time() < 7 * 86400
         labels: {severity: warning}
         annotations:
-          summary: The bridge's own credential for Vault ends within a week
+          summary: The bridge's own credential for Vault expires within a week
           description: Without another one it can log in no more.
           runbook_url: docs/how-to/runbook.md#vaultbridgecredentialends
       - alert: VaultBridgeAuditUnwritable

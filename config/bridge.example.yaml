@@ -22,7 +22,7 @@ vault:
   # auth: {method: jwt, jwt_file: /run/secrets/vault_jwt}     # role: ..., else the name of `policy`
   # auth: {method: cert, cert_file: /run/secrets/vault_cert, key_file: /run/secrets/vault_key}
   # policy: swarm-bridge    # name of the policy, AppRole and token role; with an `instance`, swarm-bridge-INSTANCE
-  custody:                  # for leased credentials: each hangs on a token of its own
+  custody:                  # for leased credentials: each lease has its own token
     # token_role: swarm-bridge  # that makes these tokens; else the name of `policy`
     provisional_ttl: 10m    # how long a credential lives that was made and lost before the swarm kept it
   # status:                 # the outcome of each rotation, in Vault: docs/how-to/rotate-from-vault.md
@@ -55,13 +55,13 @@ rollout:
   on_failure: service
   on_drift: repair          # or hold: a service that somebody moved away stays there until the next version
   # canary: [shop_worker]   # these get a new version first; the others follow once it is good there
-  # waves: [[shop_api], ["shop_*"]]   # then list by list; what is in none comes last
-  # windows:                # absent: always. Rolls begin in these only; going back does not wait, nor what a hard end forces
+  # waves: [[shop_api], ["shop_*"]]   # then list by list; unlisted services come last
+  # windows:                # absent: always. Rolls begin in these only; rollbacks and expiring credentials do not wait
   #   - {allow: "Mon-Fri 22:00-04:00", tz: Europe/Berlin}   # the day on which it opens; tz is UTC by default
   #   - {allow: "Sat,Sun 00:00-24:00", tz: Europe/Berlin}
 
 # verify:                   # absent: a version is good where all tasks stay up on it
-#   shop_api: {http: "https://shop.example.net/healthz"}   # or exec: [PROGRAM, ...]; else the service goes back
+#   shop_api: {http: "https://shop.example.net/healthz"}   # or exec: [PROGRAM, ...]; a failure rolls the service back
 
 # limits:                   # absent: none
 #   max_services: 20        # a plan that touches more services waits for `vault-bridge approve`
@@ -70,7 +70,7 @@ retain:
   versions: 2               # newest versions of each name that are kept, the current one included
   min_age: 24h              # and none younger than this is removed
 
-# defaults:                 # what secrets have where they do not say it themselves
+# defaults:                 # for all secrets; their own keys override these
 #   service: {uid: "1000", gid: "1000", mode: "0400"}
 #   lease: {grace: 1m}
 # max_age: 90d              # a version in use that is older is shown as overdue for rotation; absent: never
@@ -172,7 +172,7 @@ secrets:
     kv:
       mount: secret
       path: apps/ledger/db
-      lease:                # a pipeline writes leased credentials here: the lease of each version is kept, and ended
+      lease:                # a pipeline writes leased credentials here: the lease of each version is renewed, then revoked
         id_field: lease_id        # the two fields that name it; they are not put into the file
         accessor_field: accessor
         mount: database     # no lease but this role's is ever touched

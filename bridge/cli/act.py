@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 def run(options: Options) -> None:
     """Run as a service until stopped.
 
-    SIGTERM and SIGINT end it within seconds, and it hands over to another bridge: it abandons reads
+    On SIGTERM or SIGINT it exits within seconds and hands over to another bridge: it abandons reads
     and waits, and completes a write in flight. SIGHUP makes it read the configuration again.
 
     On a terminal it shows the services that it rolls, and otherwise logs only problems and news.
@@ -163,7 +163,7 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
 
     On a terminal, each service that is being rolled has a line with its tasks on the new and the
     old version, and the time. Without a terminal, each step is logged. If another bridge leads,
-    `sync` follows that one's work.
+    `sync` follows its progress.
     """
     from bridge.model.leadership import TTL
     from bridge.publish import Publishing

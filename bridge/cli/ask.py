@@ -36,7 +36,7 @@ _WAIT_UNTIL = OptionalValue(
     alone=Until.ROLLED.value,
     type=click.Choice([until.value for until in Until]),
     metavar="[=rolled|ended]",
-    help="Wait until services are rolled; `=ended`: until the former credential has ended too.",
+    help="Wait until services are rolled; `=ended`: until the former credential is invalid too.",
 )
 _TIMEOUT = click.Option(
     ["--timeout"],
@@ -194,10 +194,10 @@ def _quiet(_text: str) -> None:
 @_wish(wait=None, urgent=True)
 @click.argument("name", default="", shell_complete=configured)
 def pause(operator: Operator, *, name: str, reason: str) -> str:
-    """Hold the rolls of a secret, or of all.
+    """Pause the rollouts of one secret, or of all.
 
-    Versions are still mirrored, and leases are still renewed. Services that fail on a version still
-    go back, and so do those of a later `rollback`. Needs only the swarm.
+    Versions are still mirrored, and leases are still renewed. Failed rollouts are still rolled
+    back, and `rollback` still works. Needs only the swarm.
     """
     return operator.pause(name, reason)
 
@@ -205,9 +205,9 @@ def pause(operator: Operator, *, name: str, reason: str) -> str:
 @_wish(afresh=True, urgent=True)
 @click.argument("name", default="", shell_complete=configured)
 def resume(operator: Operator, *, name: str, reason: str) -> str:
-    """End the pause of a secret, or of all; where nothing is paused, end the `rollback`.
+    """Lift the pause of one secret, or of all; if nothing is paused, undo the `rollback`.
 
-    After a pause a rollback goes on: another `resume` ends it.
+    If a secret is both paused and rolled back, a second `resume` undoes the rollback.
     """
     return operator.resume(name, reason)
 
@@ -218,7 +218,7 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     "--to",
     metavar="N",
     callback=version_or_name,
-    help="Version to go back to, or the name of its Docker secret. Default: the one before, or an"
+    help="Rollback target: a version, or a Docker secret's name. Default: the one before, or an"
     " earlier one if a service has failed on that.",
 )
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
@@ -233,18 +233,19 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
 @_wish(afresh=True, urgent=True)
 @click.argument("name", shell_complete=configured)
 def retry(operator: Operator, *, name: str, reason: str) -> str:
-    """Retry a version that a service failed on, or at once one whose roll is blocked."""
+    """Retry a failed or blocked rollout now."""
     return operator.retry(name, reason)
 
 
 @_wish(wait=_WAIT_UNTIL)
 @click.argument("name", shell_complete=configured)
-@click.option("--now", is_flag=True, help="End the former credential without its grace.")
-@click.option("--revoke-first", is_flag=True, help="End it before services leave it.")
+@click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
+@click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
 def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reason: str) -> str:
     """Create a new generation of a leased credential, and roll its services to it.
 
-    The former credential ends once no task uses it. Needs only the swarm.
+    The former credential expires `lease.grace` after its last task has exited. Needs only the
+    swarm.
     """
     return operator.rotate(name, reason, at_once=now, first=revoke_first)
 
@@ -264,12 +265,12 @@ def resync(operator: Operator, *, name: str, reason: str) -> str:
 @click.option(
     "--all-waves",
     is_flag=True,
-    help="Let no service wait for the waves before its own.",
+    help="Do not wait for earlier waves.",
 )
 def approve(operator: Operator, *, name: str, all_waves: bool, reason: str) -> str:
     """Allow the newest version to be rolled to more services than `limits.max_services`.
 
-    Without NAME, those of all secrets that wait for it.
+    Without NAME, approve every version that waits for approval.
     """
     return operator.approve(name, reason, all_waves=all_waves)
 

@@ -126,7 +126,7 @@ def _option(*names: str, **more: Any) -> Callable[[_Function], _Function]:
     flag_value=9180,
     help="Publish the status page and metrics on each manager, with a token. Default port: 9180.",
 )
-@click.option("--force", is_flag=True, help="Overwrite what exists and differs.")
+@click.option("--force", is_flag=True, help="Overwrite existing files, policies and roles.")
 @click.option(
     "--apply", is_flag=True, help="Write the policies and roles to Vault, after showing them."
 )

@@ -36,7 +36,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Show one secret: versions, who has which, rolls and marks": (
             "vault-bridge status db_password"
         ),
-        "List what is not as it should be": (
+        "List the secrets that are not synced": (
             "vault-bridge status --json | jq -r '.secrets[] | select(.state != \"Synced\") | .name'"
         ),
     },
@@ -49,20 +49,20 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         ),
     },
     "rollback": {
-        "Go back to the version before, and wait until services are on it": (
+        "Roll back to the previous version, and wait until services are on it": (
             'vault-bridge rollback db_password --reason "logins fail" --wait'
         ),
-        "Go back to version 7": "vault-bridge rollback db_password --to 7",
+        "Roll back to version 7": "vault-bridge rollback db_password --to 7",
     },
     "pause": {
-        "Hold the rolls of one secret": 'vault-bridge pause db_password --reason "migration"',
-        "Hold all rolls": "vault-bridge pause",
+        "Pause the rollouts of one secret": 'vault-bridge pause db_password --reason "migration"',
+        "Pause all rollouts": "vault-bridge pause",
     },
     "resume": {
-        "End a pause, or else a rollback, and wait until services are rolled": (
+        "Lift a pause, or else undo a rollback, and wait until services are rolled": (
             "vault-bridge resume db_password --wait"
         ),
-        "End all pauses, or else all rollbacks": "vault-bridge resume",
+        "Lift all pauses, or else undo all rollbacks": "vault-bridge resume",
     },
     "retry": {
         "Retry a version once the service is fixed": "vault-bridge retry db_password",
@@ -71,10 +71,10 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         ),
     },
     "rotate": {
-        "Make a new credential, and wait until the former one has ended": (
+        "Issue a new credential, and wait until the former one has expired": (
             "vault-bridge rotate shop_dsn --wait=ended"
         ),
-        "A credential has leaked: end it before services leave it": (
+        "A credential has leaked: revoke it before services leave it": (
             'vault-bridge rotate shop_dsn --revoke-first --reason "leaked"'
         ),
     },
@@ -84,7 +84,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "approve": {
         "Let the newest version roll to all of its services": "vault-bridge approve db_password",
-        "Let all that waits for approval roll": "vault-bridge approve",
+        "Approve every waiting version": "vault-bridge approve",
     },
     "forget": {
         "Remove the versions of a secret that the configuration no longer has": (
@@ -94,7 +94,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "check": {
         "Check everything that needs no value": "vault-bridge check",
-        "Also read the current values, and judge their fields and formats": (
+        "Also read the current values, and check their fields and formats": (
             "vault-bridge check --values"
         ),
     },

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     metavar="FILE",
     type=click.Path(dir_okay=False, path_type=Path, allow_dash=True),
     help="Write the plan to a file, for `sync --plan FILE`. It contains no value. With `-` it goes"
-    " to stdout, and what is shown to stderr.",
+    " to stdout, and the summary to stderr.",
 )
 @click.option(
     "--format",
@@ -56,8 +56,8 @@ def plan(
 ) -> None:
     """Show what will be done, and what is held and why; change nothing.
 
-    Lines begin with `+` for a Docker secret to create, `~` for a service to roll, and `-` for what
-    is removed or ended. `…` is under way, `!` is held, `x` has failed, and `i` is only to know.
+    Lines begin with `+` for a Docker secret to create, `~` for a service to roll, and `-` for a
+    removal or revocation. `…` is under way, `!` is held, `x` has failed, and `i` is a notice.
 
     It also shows the rolls that follow once a version is mirrored. It reads no value, so it counts
     the contents that nobody has verified yet. With `--verbose` it also shows the bridge's own marks
@@ -179,7 +179,7 @@ def health(options: Options) -> None:
 @click.option(
     "--values",
     is_flag=True,
-    help="Read each current value once, and judge its fields, template, format and size; none is"
+    help="Read each current value once, and check its fields, template, format and size; none is"
     " shown.",
 )
 @click.pass_obj
@@ -221,17 +221,15 @@ def _placed(finding: Finding, source: YamlSource) -> Finding:
 
 @command
 @click.option("--custody", is_flag=True, help="Print the policy of custody tokens instead.")
-@click.option("--pipeline", is_flag=True, help="Print that of a pipeline that writes leases to KV.")
-@click.option("--reader", is_flag=True, help="Print that for `wait` and for the status in Vault.")
+@click.option("--pipeline", is_flag=True, help="Print the policy of a `kv.lease` pipeline.")
+@click.option("--reader", is_flag=True, help="Print the policy for `wait` and status readers.")
 @click.option(
     "--commands",
     "only",
     is_flag=True,
-    help="Print a script that puts it in place.",
+    help="Print a script that writes policies and roles.",
 )
-@click.option(
-    "--engine", is_flag=True, help="Print what a proxy before the engine lets through, for HAProxy."
-)
+@click.option("--engine", is_flag=True, help="Print the HAProxy rules of the engine proxy.")
 @click.option(
     "--part",
     type=click.IntRange(min=1),

@@ -51,17 +51,17 @@ def status(
 ) -> None:
     """Show the state of each secret and its services; with NAME, one secret in full.
 
-    What needs somebody comes first, with what to do about it below the table. TASKS shows how many
+    Secrets that need attention come first, with advice below the table. TASKS shows how many
     tasks run with the service's version, and how many it should have. CHANGED is the time since the
     last roll, mark or new version. With NAME it shows each version, when Vault created it and which
     services have it, the rolls, and the marks with who set them and why. A
     narrow terminal gets fewer columns. With more than 20 secrets, a terminal gets only those that
-    need somebody or change, and the number of the others; `--all` lists them too. With `--watch`, a
-    terminal that has too few lines for all gets the first ones.
+    need attention or are changing, and the number of the others; `--all` lists them too. With
+    `--watch`, a terminal that has too few lines for all gets the first ones.
 
     If a bridge leads, the command needs only the swarm, except for leased credentials: it asks the
-    bridge that runs here, or else Vault, when their leases end. Without `--vault` it does not ask
-    Vault if that would take more than 2 s at `vault.max_rps`, and with `--watch` it never does.
+    bridge that runs here, or else Vault, when their leases expire. Without `--vault` it does not
+    ask Vault if that would take more than 2 s at `vault.max_rps`, and with `--watch` it never does.
     Within the same limits, with `poll.interval: auto`, a bridge that runs here reads Vault first.
     """
     if watch and (options.as_json or ask_vault):

@@ -57,8 +57,8 @@ def adopt(
 
     Without NAME it looks at all secrets of the configuration. It compares each hand-made NAME_vN
     with the versions in Vault. The engine does that without revealing the value. A Docker secret
-    with the content of a version becomes that version. One that matches none is kept for ever, and
-    `rollback NAME --to DOCKER_SECRET` goes back to it.
+    with the content of a version becomes that version. A secret that matches no version is never
+    removed, and `rollback NAME --to DOCKER_SECRET` returns to it.
 
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.

@@ -27,7 +27,7 @@ class DefaultFile(Model):
 
 
 class Defaults(Model):
-    """What secrets have where they do not say it themselves, key by key."""
+    """Defaults for all secrets; a secret's own keys override them one by one."""
 
     service: DefaultFile | None = None
     """The files of all services that are listed below a secret. Absent: each stays as the service

@@ -220,7 +220,7 @@ class Rollout(Model):
     once the version is good there."""
     waves: list[list[ServicePattern]] = []
     """Lists of services, after the canaries: each begins once the version is good for the one
-    before. What is in none comes last."""
+    before. Unlisted services come last."""
     windows: list[Window] = []
     """Times at which rolls may begin and new generations are made; without any, always."""
 
@@ -334,7 +334,7 @@ class Document(Model):
     discovery: Discovery | None = None
     """Which services may ask for a secret by label."""
     http: Http | None = None
-    """What the bridge answers over HTTP; absent: nothing."""
+    """The HTTP server; off if absent."""
     audit: Audit | None = None
     """Evidence for auditors; absent: none is kept."""
     notify: list[Notify] = []

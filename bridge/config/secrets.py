@@ -33,7 +33,7 @@ class RotateOn(Model):
 
 
 class Lease(Model):
-    """When a leased credential is replaced and how the former one ends."""
+    """When a leased credential is replaced and the former one revoked."""
 
     rotate_before: Percent | None = None
     """Part of the lease's longest time that must be left when a new generation is made. Absent: a
@@ -58,7 +58,7 @@ class Order(Model):
 
 
 class Service(Model):
-    """The file in the containers of one service. What is left out stays as the service has it."""
+    """The file in the containers of one service. Omitted fields stay as they are."""
 
     target: Target | None = None
     """A file name or a relative path below `/run/secrets`, or an absolute path. It says which file
@@ -88,7 +88,7 @@ class Secret(Model):
     """One secret, besides where it comes from: see ``secret_model``."""
 
     lease: Lease | None = None
-    """For `database` and `static`: when a new generation is made and how the former one ends."""
+    """For `database` and `static`: when a new generation is made and the former one revoked."""
     precheck: Precheckable | None = None
     """For `database` and `static`: the database that each new credential has to log in to before a
     service gets it, as in `postgresql://db.example.net:5432/shop`."""

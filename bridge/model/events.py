@@ -129,14 +129,14 @@ EVENTS: Mapping[Event, About] = {
     ),
     Event.MINTED: About(
         "info or warning",
-        "Vault issued a credential, and it became a Docker secret; a warning where the one before"
-        " had ended unexpectedly",
+        "Vault issued a credential, and it became a Docker secret;"
+        " a warning where the former credential had vanished",
         _VERSION,
     ),
     Event.PRUNED: About("info", "a Docker secret that nothing needs was removed", _VERSION),
     Event.UNUSED: About(
         "info",
-        "no task has this version any more: what the newest one does not hold may be retired",
+        "no task uses this version; you can revoke the values that the newest version replaced",
         _VERSION,
     ),
     Event.ADOPTED: About(
@@ -178,11 +178,13 @@ EVENTS: Mapping[Event, About] = {
     Event.LEASE_REVOKED: About("info", "a lease was revoked", _VERSION),
     Event.CUSTODY_REVOKED: About(
         "info or warning",
-        "the token that held a lease was revoked; a warning where the lease ended unexpectedly",
+        "the token that held a lease was revoked; a warning where the lease had vanished",
         _VERSION,
     ),
     Event.STATIC_ROLE_ROTATED: About("info", "Vault was told to rotate a static role", _VERSION),
-    Event.CREDENTIAL_ENDED: About("info", "a credential was seen to have ended", _VERSION),
+    Event.CREDENTIAL_ENDED: About(
+        "info", "a credential is confirmed to be expired or revoked", _VERSION
+    ),
     Event.LOOKING_AGAIN: About(
         "info",
         "something changed meanwhile: nothing was done, and the next cycle decides again",
@@ -210,10 +212,10 @@ EVENTS: Mapping[Event, About] = {
         "a change is held; one line with `count` where more than five are held alike",
         ("reason", "message"),
     ),
-    Event.NO_LONGER_HELD: About("info", "a hold has ended", ("reason",)),
+    Event.NO_LONGER_HELD: About("info", "a hold was lifted", ("reason",)),
     Event.FORCED: About(
         "warning",
-        "a roll begins in spite of windows and limits, since a credential ends soon",
+        "a roll begins in spite of windows and limits, since a credential expires soon",
         ("reason", "message"),
     ),
     Event.FIELDS_SHARED: About(
@@ -232,7 +234,7 @@ EVENTS: Mapping[Event, About] = {
         ("reason", "message"),
     ),
     Event.STARTED: About("info", "the service starts", ("program_version", "secrets")),
-    Event.STOPPED: About("info", "the service was stopped, and ends"),
+    Event.STOPPED: About("info", "the bridge was stopped, and exits"),
     Event.LEADS: About("info", "this bridge leads from now on"),
     Event.STANDS_BY: About(
         "info", "another bridge leads; this one follows, and takes over from it", ("leader",)
@@ -252,7 +254,7 @@ EVENTS: Mapping[Event, About] = {
     Event.SWARM_UNREACHABLE: About("warning", "the swarm gives no usable answer", ("message",)),
     Event.CYCLE_CANCELLED: About("warning", "a cycle was cancelled before its end", ("message",)),
     Event.CYCLE_FAILED: About(
-        "error", "a cycle ended with an unexpected error; the next one starts afresh", ("error",)
+        "error", "a cycle failed with an unexpected error; the next one starts afresh", ("error",)
     ),
     Event.CYCLES_RESUMED: About("info", "cycles succeed again"),
     Event.CLOCK_SET: About(
@@ -265,7 +267,7 @@ EVENTS: Mapping[Event, About] = {
     ),
     Event.EVENTS_FAILED: About(
         "error",
-        "reading the engine's events ended with an unexpected error; it is restarted",
+        "reading the engine's events failed with an unexpected error; it is restarted",
         ("error",),
     ),
     Event.VAULT_WATCH_FAILED: About(
@@ -298,7 +300,7 @@ EVENTS: Mapping[Event, About] = {
         ("message",),
     ),
     Event.HTTP_PAGE_FAILED: About(
-        "error", "an answer over HTTP ended with an unexpected error", ("error", "path")
+        "error", "an answer over HTTP failed with an unexpected error", ("error", "path")
     ),
     Event.HTTP_SERVER_FAILED: About(
         "error", "the HTTP server met an unexpected error; it continues", ("error",)
@@ -338,7 +340,7 @@ EVENTS: Mapping[Event, About] = {
         ("message",),
     ),
     Event.STATUS_WRITE_RESUMED: About("info", "the status in Vault is up to date again"),
-    Event.UNEXPECTED_ERROR: About("error", "a command ended with an unexpected error", ("error",)),
+    Event.UNEXPECTED_ERROR: About("error", "a command failed with an unexpected error", ("error",)),
 }
 
 RECORDED_ONLY = frozenset(event for event, about in EVENTS.items() if about.level == "-")

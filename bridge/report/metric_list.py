@@ -103,7 +103,8 @@ WATCH_PERIOD_WANTED = _leader(
 )
 CREDENTIAL_EXPIRES = _leader(
     "credential_expires_timestamp_seconds",
-    "When the bridge's own credential for Vault ends, in Unix time; absent where that is unknown.",
+    "When the bridge's own credential for Vault expires, in Unix time;"
+    " absent where that is unknown.",
 )
 
 AUDIT_WRITABLE = _leader(
@@ -173,11 +174,11 @@ ROTATION_LAG = _leader(
 # --- leases ---------------------------------------------------------------------------------------
 
 GENERATIONS = _leader(
-    "generations", "Generations of a leased secret whose credential has not ended.", "secret"
+    "generations", "Generations of a leased secret whose credential is still valid.", "secret"
 )
 LEASE_EXPIRES = _leader(
     "lease_expires_timestamp_seconds",
-    "When the credential of a generation ends unless it is renewed, in Unix time.",
+    "When the credential of a generation expires unless it is renewed, in Unix time.",
     "secret",
     "version",
 )
@@ -189,13 +190,13 @@ STATIC_ROTATION = _leader(
 )
 HARD_END = _leader(
     "lease_hard_end_timestamp_seconds",
-    "When the credential of a generation ends in any case, in Unix time.",
+    "When the credential of a generation expires in any case, in Unix time.",
     "secret",
     "version",
 )
 CUSTODY_EXPIRES = _leader(
     "custody_expires_timestamp_seconds",
-    "When the custody token of a generation ends unless it is renewed, in Unix time.",
+    "When the custody token of a generation expires unless it is renewed, in Unix time.",
     "secret",
     "version",
 )

@@ -35,7 +35,7 @@ class KvLeaseSection(Model):
     id_field: Text
     """Field with the lease's id."""
     accessor_field: Text
-    """Field with the accessor of the token that the lease hangs on."""
+    """Field with the accessor of the token that owns the lease."""
     mount: VaultPath
     """Mount of the database engine. No lease elsewhere is ever touched."""
     role: Role
