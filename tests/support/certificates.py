@@ -35,15 +35,17 @@ class Authority:
             *("-keyout", str(self._key), "-out", str(self.file)),
         )
 
-    def issue(self, name: str, *addresses: str) -> tuple[Path, Path]:
+    def issue(self, name: str, *addresses: str, dns: str = "") -> tuple[Path, Path]:
         """Make a certificate for 127.0.0.1 and for clients; returns its file and its key's.
 
         Args:
             addresses: More addresses of the server.
+            dns: Its host name.
         """
         request, certificate = self._folder / f"{name}.csr", self._folder / f"{name}.pem"
         key, more = self._folder / f"{name}.key", self._folder / f"{name}.ext"
         names = ",".join(f"IP:{address}" for address in ("127.0.0.1", *addresses))
+        names += f",DNS:{dns}" if dns else ""
         more.write_text(f"subjectAltName={names}\nextendedKeyUsage=serverAuth,clientAuth\n")
         _openssl(
             *("req", *_NEW_KEY, "-nodes", "-subj", f"/CN={name}"),
