@@ -26,7 +26,9 @@ USUAL = {
     "lookup-self": Reply(200, {"data": {"ttl": 60, "renewable": True}}),
     "wrapping/lookup": Reply(200, {"data": {"creation_path": "auth/approle/role/r/secret-id"}}),
     "unwrap": Reply(200, {"data": {"secret_id": "s"}}),
-    "creds/app": Reply(200, {"lease_id": "database/creds/app/1", "data": {}}, {"X-Vault-Index": "7"}),
+    "creds/app": Reply(
+        200, {"lease_id": "database/creds/app/1", "data": {}}, {"X-Vault-Index": "7"}
+    ),
     "leases/lookup": Reply(200, {"data": {"issue_time": "2026-11-01T00:00:00Z"}}),
     "": granted(60, accessor="a"),
 }

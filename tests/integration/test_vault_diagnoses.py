@@ -64,7 +64,7 @@ def test_a_repeated_custody_token_is_refused_and_not_revoked(
     lab, database, leased_database, monkeypatch
 ):
     """As from a cache that ignores headers, and does not mark its answers."""
-    create, cache = Leases._custody_token, {}
+    create, cache = Leases._custody_token, {}  # noqa: SLF001
     monkeypatch.setattr(Leases, "_custody_token", lambda *a: cache.setdefault("", create(*a)))
     leased = leased_database(services=())
     leased.first()

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from bridge.cancellation import Cancellation
+from bridge.clock import boot_clock
 from bridge.model.actions import Action, MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.memory import Outcome
 from bridge.model.renewals import is_renewal
@@ -21,6 +22,9 @@ from bridge.servers.vault.client import Vault
 
 FOREGROUND = 2.0
 """Seconds for which a cycle waits for a write."""
+
+RENEW_AGAIN = 10.0
+"""Fewest seconds before an unanswered renewal is repeated; its lease may expire soon."""
 
 _T = TypeVar("_T")
 _Write = MintGeneration | TendGeneration
@@ -35,6 +39,7 @@ class _Pending:
     action: _Write
     result: Future[Any]
     finish: Callable[[], Outcome]
+    since: float
 
 
 class BackgroundWrites:
@@ -103,7 +108,7 @@ class BackgroundWrites:
         session.heed(cancellation.in_place())
         cancellation.run(start, write=True)
         if not result.done():
-            self._pending.append(_Pending(action, result, finish))
+            self._pending.append(_Pending(action, result, finish, boot_clock()))
             result.add_done_callback(lambda _: wake())
             raise StillRunning
         session.heed(cancellation)
@@ -119,14 +124,15 @@ class BackgroundWrites:
 
     def blocks(self, action: Action) -> bool:
         """Return whether an action must wait for a write whose result was not taken yet."""
-        return any(_conflicts(each.action, action) for each in self._pending)
+        return any(_conflicts(each, action) for each in self._pending)
 
     def forget(self) -> None:
         """Drop all results. A credential that nobody commits expires with its custody token."""
         self._pending.clear()
 
 
-def _conflicts(running: _Write, action: Action) -> bool:
+def _conflicts(pending: _Pending, action: Action) -> bool:
+    running = pending.action
     if running.secret not in concerns(action)[0]:
         return False
     match running:
@@ -134,5 +140,9 @@ def _conflicts(running: _Write, action: Action) -> bool:
             return True  # which password is valid may change at any moment
         case MintGeneration():
             return isinstance(action, MintGeneration)
+        case _ if not isinstance(action, TendGeneration) or action.secret_id != running.secret_id:
+            return False
+        case _ if is_renewal(running) and is_renewal(action) and not pending.result.done():
+            return boot_clock() < pending.since + max(RENEW_AGAIN, running.patience)
         case _:
-            return isinstance(action, TendGeneration) and action.secret_id == running.secret_id
+            return True

@@ -119,10 +119,13 @@ class Leases:
         if custody.get("orphan") is False:
             self._session.login.has_children = True
         try:
-            return self._issued(role, token, accessor)
+            issued = self._issued(role, token, accessor)
         except BaseException:
             self.let_go(accessor)
             raise
+        if self._session.http.proxied:
+            self._session.login.provisional.add(accessor)
+        return issued
 
     def let_go(self, accessor: str) -> None:
         """Revoke a custody that nothing needs; if that fails, it ends by itself."""
@@ -220,7 +223,10 @@ class Leases:
         """Look up a custody token; None if Vault does not know it, or not any more."""
         place, body = "auth/token/lookup-accessor", {"accessor": accessor}
         # "bad token" is a 403, for a token that has expired and is still being revoked.
-        return self._look(place, body, "invalid accessor|bad token")
+        found = self._look(place, body, "invalid accessor|bad token")
+        if found and accessor in self._session.login.provisional:
+            found.pop("last_renewal", None)  # a proxy's renewal does not make it permanent
+        return found
 
     def is_ours(self, token: Json, meta: dict[str, str]) -> bool:
         """Return whether a token is one of the bridge's custody tokens, by its metadata."""
@@ -233,6 +239,7 @@ class Leases:
         """Renew a custody token for as long as Vault permits."""
         body = {"accessor": accessor, "increment": LONGEST}
         self._say("auth/token/renew-accessor", body)
+        self._session.login.provisional.discard(accessor)
 
     def revoke_token(self, accessor: str) -> None:
         """End a custody token, and with it any lease that belongs to it."""

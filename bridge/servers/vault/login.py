@@ -106,6 +106,7 @@ class Login:
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
         has_children: Whether credentials would be revoked together with the token.
+        provisional: Accessors of custody tokens that a proxy may have renewed, and we have not.
     """
 
     def __init__(self, http: Http, auth: Auth, clock: Callable[[], float], given: str = "") -> None:
@@ -119,6 +120,7 @@ class Login:
         self._refusals: tuple[float, ...] = ()
         self._denied: tuple[Files, float, LoginRefused] | None = None
         self.has_children = False
+        self.provisional: set[str] = set()
         self._blind = False
         self._next_try = 0.0
         self.count = 0
