@@ -8,6 +8,7 @@ from typing import Any
 
 import requests
 
+from bridge.servers.tls import TlsAdapter, client_context
 from tests.support.processes import RARELY_COLLECTED, Server, eventually, free_port
 from tests.support.requirements import vault_binary
 
@@ -177,7 +178,8 @@ class VaultServer(VaultApi):
         self._alone = alone
         listener = "tls_disable = true"
         if tls:
-            self._http.verify = str(tls[2])
+            # Python 3.13's default context refuses the tests' CA, which has no keyUsage.
+            self._http.mount("https://", TlsAdapter(client_context(str(tls[2]))))
             listener = f'tls_cert_file = "{tls[0]}"\n  tls_key_file = "{tls[1]}"'
         self._server: Server | None = None
         (folder / "data").mkdir()
