@@ -152,13 +152,20 @@ def _not_yaml(error: yaml.YAMLError, text: str) -> tuple[int, str]:
         problem = "control characters are not allowed"
     if "nesting depth" in problem:  # libyaml scans ahead, and may reach its own limit first
         return line, TOO_DEEP
-    written = "".join(text.split("\n", line)[max(0, line - 1) : line])
-    if re.match(r"[ -]*\t", written) or repr("\t") in problem:
+    lines = text.split("\n", line)[:line] or [""]
+    if re.match(r"[ -]*\t", lines[-1]) or repr("\t") in problem:
         return line, "not YAML: a tab stands where YAML takes spaces only"
-    message = f"not YAML: {_without_quotes(problem)}"
-    if invisible := _invisible_in(written.replace("\t", " ")):
-        return line, f"{message}; the line has {invisible}"
-    return line, f"{message}; {BRACES}" if "{{" in written else message
+    return line, f"not YAML: {_without_quotes(problem)}{_likely_cause(lines)}"
+
+
+def _likely_cause(lines: list[str]) -> str:
+    """Return a hint from the lines up to an error. The parser may notice it a few lines late."""
+    if lines[-1].startswith("```"):
+        return "; remove the ``` lines of Markdown"
+    for back, written in enumerate(reversed(lines[-5:])):
+        if invisible := _invisible_in(written.replace("\t", " ")):
+            return f"; line {len(lines) - back} has {invisible}"
+    return f"; {BRACES}" if "{{" in lines[-1] else ""
 
 
 _BLANK = re.compile("[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")

@@ -137,6 +137,8 @@ def test_an_alias_is_a_copy_with_the_lines_of_its_anchor():
         ("poll:\n\xa0\xa0interval: 1s", r":3: .*NO-BREAK SPACE"),
         ("a: é\x1b", r":2: .* U\+001B"),
         ("poll:\n\tinterval: 1s", ":3: not YAML: a tab"),
+        ("a:\xa0b\n\nc: d", "line 2 has .*NO-BREAK SPACE"),
+        ("```", ":2: .*Markdown"),
         ("a: &a [*a]", ":2: it contains itself"),
         ("a: {<<: {k: 1}, <<: {k: 2}}", ":2: a.<<: given twice"),
         ("a: {<<: 1}", ":2: .*takes a mapping"),
