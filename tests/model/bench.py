@@ -6,10 +6,7 @@ import copy
 import io
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import cast
-
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine
+from typing import ParamSpec, cast
 
 from bridge import logs
 from bridge.apply import Applier
@@ -19,7 +16,7 @@ from bridge.decide.remember import remember
 from bridge.errors import SwarmUnreachable
 from bridge.model.desired import Desired
 from bridge.model.labels import labels_by_service
-from bridge.model.memory import Memory
+from bridge.model.memory import Memory, Outcome
 from bridge.model.plan import Plan
 from bridge.model.probe import Verification, Verified
 from bridge.model.renewals import is_written
@@ -33,9 +30,10 @@ from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.units import Units
 from bridge.watch_swarm import SwarmWatch
+from tests.model.runs import tuples
 from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault
 
-LATE_ANSWERS = st.lists(st.sampled_from(["new", "former", "none"]), min_size=1, max_size=6)
+LATE_ANSWERS = tuples(["new", "former", "none"], 6)
 
 Refusal = Callable[[str, bool], None]
 
@@ -46,10 +44,37 @@ LONGEST_WORK = 600 + 400
 """Seconds in which a bridge comes to rest: its longest wait before a retry, and all rolls."""
 
 
-class Bench(RuleBasedStateMachine):
+_P = ParamSpec("_P")
+
+
+class Verdicts:
+    """Keeps what fails inside a call of the bridge, whose error handling or crash would hide it."""
+
+    def __init__(self) -> None:
+        self._failures: list[Exception] = []
+
+    def kept(self, judge: Callable[_P, None]) -> Callable[_P, None]:
+        """Return a hook that never raises."""
+
+        def hook(*args: _P.args, **kwargs: _P.kwargs) -> None:
+            try:
+                judge(*args, **kwargs)
+            except Exception as error:  # noqa: BLE001 - ``check`` raises it
+                self._failures.append(error)
+
+        return hook
+
+    def check(self) -> None:
+        """Raise the first failure."""
+        if self._failures:
+            raise self._failures[0]
+
+
+class Bench:
     """One bridge with what it remembers.
 
     Attributes:
+        alone: Whether no bridge ever acted beside another, or on what it saw too long ago.
         former: The world that the latest cycle saw.
         fence: What the bridge finds when it makes sure that it leads.
         refuted: Names of the services that do not pass their verification.
@@ -60,7 +85,8 @@ class Bench(RuleBasedStateMachine):
     desired: Desired
 
     def __init__(self) -> None:
-        super().__init__()
+        self.verdicts = Verdicts()
+        self.alone = True
         self.said = io.StringIO()
         logs.configure(self.said)
         self.clock = Clock()
@@ -108,7 +134,7 @@ class Bench(RuleBasedStateMachine):
         generations = {
             mirror.id: look_at_generation(vault, mirror, now)
             for mirror in swarm.mirrors
-            if mirror.leased and not mirror.leased.ended
+            if mirror.leased and mirror.leased.lease and not mirror.leased.ended
         }
         return World(replace(view, generations=generations), swarm, dict(self.verified))
 
@@ -127,27 +153,39 @@ class Bench(RuleBasedStateMachine):
         self.a_world_is_seen(world)
         journal = Journal(logs.logger(), "default")
         journal.follow(world.swarm)
+
+        def tell(outcome: Outcome) -> None:
+            journal.tell(outcome)
+            assert "unexpected" not in outcome.message, outcome
+
         applier = Applier(
             cast("Vault", self.vault),
             cast("Swarm", self.swarm),
             instance="default",
             look=self.look,
             fence=lambda: self.fence,
-            tell=journal.tell,
+            tell=self.verdicts.kept(tell),
         )
         self.plan = plan
         self.verified = {
             wanted: Verified(wanted.service not in self.refuted) for wanted in plan.verifications
         }
-        outcomes = applier.apply(plan, lambda: False)
-        unexpected = [(o.message, o.action) for o in outcomes if "unexpected" in o.message]
-        assert not unexpected, unexpected
+        writes = len(self.swarm.writes)
+        try:
+            outcomes = applier.apply(plan, lambda: False)
+        finally:
+            self.verdicts.check()
+            if len(self.swarm.writes) > writes:
+                self.the_bridge_has_written()
         self.memory = remember(self.desired, self.memory, world, outcomes, self.clock())
         self._left, self._latest = self.swarm.contents(), self.clock()
         return plan
 
     def a_world_is_seen(self, world: World) -> None:
         """Take note of what a cycle has seen, before it acts."""
+
+    def the_bridge_has_written(self) -> None:
+        """Judge the swarm after a cycle that changed it, also one that crashed."""
 
     def cycle_with_late_answers(self, late: Iterable[str]) -> None:
         """Run a cycle on the swarm as it is, and on answers of Vault of different ages.
@@ -189,10 +227,11 @@ class Bench(RuleBasedStateMachine):
     def cycles_come_to_rest(self) -> None:
         """Run cycles until nothing is left to do, to wait for or to try again (I5)."""
         quiet = 0
-        for _ in range(LONGEST_WORK):
+        for second in range(LONGEST_WORK):
             self.tick()
             before = len(self.swarm.writes)
-            self.cycle()
+            if quiet or not second or self._is_due(self.swarm.contents()):
+                self.cycle()
             quiet = quiet + 1 if self._rests() and len(self.swarm.writes) == before else 0
             if quiet > 3:
                 return

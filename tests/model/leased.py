@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any, cast
-
-from hypothesis import strategies as st
-from hypothesis.stateful import initialize, precondition, rule
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, VaultUnreachable
 from bridge.model.desired import (
@@ -15,12 +14,15 @@ from bridge.model.desired import (
     DesiredSecret,
     FileFields,
     Format,
+    KvLease,
     LeaseRules,
     Mapping,
     Retain,
     Rollout,
 )
+from bridge.model.leased import custody_meta
 from bridge.model.memory import Memory
+from bridge.model.mirror import Mirror
 from bridge.model.plan import Plan
 from bridge.model.probe import Probe
 from bridge.model.world import World
@@ -28,29 +30,37 @@ from bridge.operate import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
-from tests.model.bench import LATE_ANSWERS, Bench
+from bridge.sources.static.source import StaticRoles
+from tests.model.bench import LATE_ANSWERS
+from tests.model.promises import Promises
+from tests.model.runs import EITHER, step, tuples
 from tests.support.fakes import LATE, POISON, Crash, Json
+from tests.support.fakes.leases import Lease
 
 LEASED = {"db": ("a", "b"), "mq": ("b",)}
 SERVICES = {"a": ("db", "key"), "b": ("db", "mq")}
+PAIR = ("db_a", "db_b")
 GRACE = 3.0
 OVERLAP_MAX = 40.0
 TIMEOUT = 20.0
 PROVISIONAL = 20.0
 """That of the fake."""
 
-NAMES = st.sampled_from(list(LEASED))
-WRITES = st.integers(0, 4)
+NAMES = list(LEASED)
+WRITES = range(5)
 
 
-class LeasedMachine(Bench):
+class LeasedMachine(Promises):
     """Two leased secrets and a plain one, two services, and everybody who may meddle.
+
+    ``mq`` is a dynamic role. ``db`` is one too, or a static pair, or a lease that a pipeline
+    writes to KV.
 
     Attributes:
         good_cycles: When the bridge ran a cycle, in a second in which nothing was away or failed.
-        peace: Since when nobody has meddled with anything.
-        by_hand: Leases that were over when somebody moved a service to them by hand.
-        alone: Whether no bridge ever acted on what it saw too long ago.
+        trouble_at: When each secret and each service last had trouble of its own, by name.
+        revoked: The secrets whose credentials people revoked, once for each time.
+        crashes: Whether tasks exit when their credential is invalid.
     """
 
     def __init__(self) -> None:
@@ -60,26 +70,28 @@ class LeasedMachine(Bench):
         self.ids: dict[str, str] = {}
         self.good_cycles: list[float] = []
         self._troubled = 0.0
-        self.peace = 0.0
-        self.alone = True
-        self.down: set[str] = set()
-        self.by_hand: set[str] = set()
+        self.trouble_at: dict[str, float] = {}
+        self.revoked: list[str] = []
+        self.kind = "dynamic"
+        self.crashes = False
 
-    @initialize(
-        actions=st.lists(st.sampled_from(["rollback", "pause"]), min_size=2, max_size=2),
-        replicas=st.lists(st.integers(1, 3), min_size=2, max_size=2),
-        in_flight=st.integers(1, 2),
-        everybody=st.booleans(),
-        lags=st.booleans(),
-        default=st.sampled_from([20.0, 60.0]),
-        longest=st.sampled_from([200.0, 1e5, 1e5]),
-        every=st.sampled_from([None, None, 90.0]),
-        verified=st.booleans(),
+    @step(
+        actions=tuples(["rollback", "pause"], 2),
+        replicas=tuples(range(1, 4), 2),
+        in_flight=range(1, 3),
+        everybody=EITHER,
+        lags=EITHER,
+        default=[20.0, 60.0],
+        longest=[120.0, 200.0, 1e5, 1e5],
+        every=[None, None, 90.0],
+        verified=EITHER,
+        kind=["dynamic", "dynamic", "static", "pipeline"],
+        crashes=EITHER,
     )
     def begin(
         self,
-        actions: list[str],
-        replicas: list[int],
+        actions: Sequence[str],
+        replicas: Sequence[int],
         in_flight: int,
         everybody: bool,
         lags: bool,
@@ -87,13 +99,16 @@ class LeasedMachine(Bench):
         longest: float,
         every: float | None,
         verified: bool,
+        kind: str = "dynamic",
+        crashes: bool = False,
     ) -> None:
+        self.kind, self.crashes = kind, crashes
         self.swarm.lags = lags
         for name, action, count in zip(SERVICES, actions, replicas, strict=True):
             self.ids[name] = self.swarm.deploy(name, count, action)
         rules = LeaseRules(1 / 3, every, KvPath("", "kv", "go"), GRACE, OVERLAP_MAX)
         content = Content(format=Format.RAW, field="password")
-        leased = (
+        db, mq = (
             DesiredSecret(
                 name=name,
                 source=DatabaseRole("", "db", name),
@@ -111,7 +126,7 @@ class LeasedMachine(Bench):
         )
         self.desired = Desired(
             instance="default",
-            secrets=(*leased, plain),
+            secrets=(_of_kind(db, kind), mq, plain),
             rollout=Rollout(
                 max_in_flight=in_flight, bake=2.0, timeout=TIMEOUT, all_go_back=everybody
             ),
@@ -122,14 +137,34 @@ class LeasedMachine(Bench):
             self.leases.set_role(name, default, longest)
         self.vault.write("go", "1")
         self.vault.write("key", "plain")
-        self.meddled()
+        for role in PAIR if kind == "static" else ():
+            self.vault.statics.set_role(role, longest)
+        if kind == "pipeline":
+            self.rotate("db", "", "")
         self.time_passes(12)
+
+    def credential(self, mirror: Mirror) -> Lease:
+        """Return what Vault knows of the credential in a Docker secret."""
+        assert mirror.leased
+        if mirror.leased.lease:
+            return self.leases.history[mirror.leased.lease]
+        return self.vault.statics.history[mirror.identity.created]
+
+    def is_valid(self, mirror: Mirror) -> bool:
+        """Tell whether the database accepts the credential in a Docker secret."""
+        self.vault.statics.settle()
+        life = self.credential(mirror)
+        return self.leases.valid(life.username) if life.username else not life.over
+
+    def is_issued_by_us(self, name: str) -> bool:
+        """Tell whether the bridge can replace a secret's credential."""
+        return (name, self.kind) != ("db", "pipeline")
 
     # --- the bridge ------------------------------------------------------------------------------
 
-    def meddled(self) -> None:
-        """Note that somebody has just meddled."""
-        self.peace = self.clock()
+    def troubled(self, *names: str) -> None:
+        """Note that secrets or services have trouble just now."""
+        self.trouble_at |= dict.fromkeys(names, self.clock())
 
     def cycle(self, world: World | None = None) -> Plan:
         plan = super().cycle(world)
@@ -156,84 +191,74 @@ class LeasedMachine(Bench):
         super().no_trouble()
         self.leases.trouble = lambda _what, _done: None
 
-    @rule(times=st.integers(1, 8))
+    @step(times=range(1, 9))
     def time_passes(self, times: int) -> None:
         for _ in range(times):
             self.tick()
             self.cycle()
 
-    @rule(times=st.integers(20, 50))
+    @step(times=range(20, 51))
     def a_long_time_passes(self, times: int) -> None:
         self.time_passes(times)
 
-    @rule(times=st.sampled_from([1, 2, 5, 12, 25]))
+    @step(times=[1, 2, 5, 12, 25])
     def time_passes_unseen(self, times: int) -> None:
-        self.meddled()
         for _ in range(times):
             self.tick()
-        self.meddled()
 
-    @rule(after=WRITES, done=st.booleans())
+    @step(after=WRITES, done=EITHER)
     def killed(self, after: int, done: bool) -> None:
         """I10: before or after any write, to Vault or to the swarm."""
-        self.meddled()
         self.cycle_with_trouble(after, done, Crash())
 
-    @rule(after=WRITES, done=st.booleans())
+    @step(after=WRITES, done=EITHER)
     def an_answer_is_lost(self, after: int, done: bool) -> None:
         """I13."""
-        self.meddled()
         self.cycle_with_trouble(after, done, AnswerLost("no answer"))
 
-    @rule(
+    @step(
         name=NAMES,
-        cycles=st.integers(0, 2),
+        cycles=range(3),
         after=WRITES,
-        done=st.booleans(),
-        error=st.sampled_from([Crash(), AnswerLost("no answer")]),
+        done=EITHER,
+        killed=EITHER,
     )
     def trouble_with_a_new_one(
-        self, name: str, cycles: int, after: int, done: bool, error: BaseException
+        self, name: str, cycles: int, after: int, done: bool, killed: bool
     ) -> None:
         """I10, I13: while it is made, before it is kept, and when services move to it."""
         self.rotate(name, "", "")
         self.time_passes(cycles)
-        self.meddled()
-        self.cycle_with_trouble(after, done, error)
+        self.cycle_with_trouble(after, done, Crash() if killed else AnswerLost("no answer"))
 
-    @rule(after=WRITES)
+    @step(after=WRITES)
     def somebody_is_quicker(self, after: int) -> None:
-        self.meddled()
         self.cycle_with_trouble(after, False, OutOfSequence("update out of sequence"))
 
-    @rule()
+    @step()
     def restarted(self) -> None:
         self.memory = Memory()
 
-    @precondition(lambda self: self.former)
-    @rule(fence=st.booleans())
+    @step(fence=EITHER)
     def a_stale_look(self, fence: bool) -> None:
         """A bridge that was stopped for a while acts on what it saw then.
 
         Args:
             fence: Whether it still leads.
         """
-        self.meddled()
         self.alone = False
         self.fence = fence
         self.cycle(self.former)
         self.fence = True
 
-    @rule(late=LATE_ANSWERS)
+    @step(late=LATE_ANSWERS)
     def answers_of_vault_come_late(self, late: list[str]) -> None:
         """It is watched beside the cycle, path by path."""
-        self.meddled()
         self.cycle_with_late_answers(late)
 
-    @rule(fence=st.booleans())
+    @step(fence=EITHER)
     def another_bridge_acts(self, fence: bool) -> None:
         """For a moment two of them believe to lead."""
-        self.meddled()
         self.fence = fence
         self.memory, self.others_memory = self.others_memory, self.memory
         self.cycle()
@@ -242,48 +267,45 @@ class LeasedMachine(Bench):
 
     # --- Vault and its database ------------------------------------------------------------------
 
-    @rule(times=st.sampled_from([1, 3, 8, 30]))
+    @step(times=[1, 3, 8, 30])
     def vault_is_away(self, times: int) -> None:
         """I9."""
-        self.meddled()
         self.vault.away = True
         self.time_passes(times)
         self.vault.away = False
-        self.meddled()
 
-    @rule(times=st.sampled_from([1, 3, 8, 30]))
+    @step(times=[1, 3, 8, 30])
     def the_database_is_away(self, times: int) -> None:
-        self.meddled()
         self.leases.database_away = True
         self.time_passes(times)
         self.leases.database_away = False
-        self.meddled()
 
-    @rule(name=NAMES, back=st.integers(0, 1), custody=st.booleans())
+    @step(name=NAMES, back=range(2), custody=EITHER)
     def somebody_revokes(self, name: str, back: int, custody: bool) -> None:
-        self.meddled()
+        self.troubled(name)
         own = self.look().mirrors_of("default", name)
         if len(own) > back and own[back].leased:
             leased = own[back].leased
             assert leased
-            if custody:
+            self.revoked.append(name)
+            if not leased.lease:
+                self.vault.statics.rotated(leased.role, "people")
+            elif custody:
                 self.leases.token_revoked(leased.accessor)
             else:
                 self.leases.revoked(leased.lease)
 
-    @rule(name=NAMES, default=st.sampled_from([20.0, 60.0]), longest=st.sampled_from([200.0, 1e5]))
+    @step(name=NAMES, default=[20.0, 60.0], longest=[200.0, 1e5])
     def a_role_changes(self, name: str, default: float, longest: float) -> None:
-        self.meddled()
+        self.troubled(name)
         self.leases.set_role(name, default, longest)
 
-    @rule()
+    @step()
     def somebody_asks_for_a_rotation(self) -> None:
-        self.meddled()
         self.vault.write("go", "again")
 
-    @rule()
+    @step()
     def the_plain_one_is_rotated(self) -> None:
-        self.meddled()
         self.vault.write("key", "plain")
 
     # --- operators -------------------------------------------------------------------------------
@@ -293,115 +315,110 @@ class LeasedMachine(Bench):
         """Whoever uses the command line."""
         return Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
 
-    @rule(
+    @step(
         name=NAMES,
-        kind=st.sampled_from(["", "", "", POISON, LATE]),
-        how=st.sampled_from(["", "now", "first"]),
+        kind=["", "", "", POISON, LATE],
+        how=["", "now", "first"],
     )
     def rotate(self, name: str, kind: str, how: str) -> None:
-        self.meddled()
+        self.troubled(name)
         self.leases.passwords = [kind] if kind else []
+        if not self.is_issued_by_us(name):
+            made = self.leases.issue(DatabaseRole("", "db", name), custody_meta("default", name))
+            self.vault.write(name, made.fields["password"], id=made.lease, accessor=made.accessor)
+            return
         with contextlib.suppress(WishRefused):  # nothing is ended first while it is paused
             self.operator.rotate(name, "", at_once=how == "now", first=how == "first")
 
-    @rule(
+    @step(
         name=NAMES,
-        kind=st.sampled_from(["", POISON, LATE]),
-        how=st.sampled_from(["", "now", "first"]),
+        kind=["", POISON, LATE],
+        how=["", "now", "first"],
     )
     def a_whole_rotation(self, name: str, kind: str, how: str) -> None:
         """One that is left in peace until it has ended, well or not."""
         self.rotate(name, kind, how)
         self.time_passes(20)
 
-    @rule(name=NAMES, do=st.sampled_from(["rollback", "rollback", "retry", "resume"]))
+    @step(name=NAMES, do=["rollback", "rollback", "retry", "resume"])
     def wish(self, name: str, do: str) -> None:
-        self.meddled()
+        self.troubled(name)
         ask: Any = getattr(self.operator, do)
         with contextlib.suppress(WishRefused):
             _ = ask(name, None, "") if do == "rollback" else ask(name, "")
 
-    @rule(name=st.sampled_from(["", *LEASED]))
+    @step(name=["", *LEASED])
     def pause(self, name: str) -> None:
-        self.meddled()
         self.operator.pause(name, "")
 
-    @rule()
+    @step()
     def resume_all(self) -> None:
-        self.meddled()
         self.operator.resume("", "")
 
     # --- the swarm -------------------------------------------------------------------------------
 
-    @rule(node=st.sampled_from(["n2", "n3"]))
+    @step(node=["n2", "n3"])
     def a_node_dies(self, node: str) -> None:
-        self.meddled()
-        self.down.add(node)
         self.swarm.node_down(node)
 
-    @rule(node=st.sampled_from(["n2", "n3"]))
+    @step(node=["n2", "n3"])
     def a_node_comes_back(self, node: str) -> None:
-        self.meddled()
-        self.down.discard(node)
         self.swarm.node_up(node)
 
-    @rule(name=st.sampled_from(list(SERVICES)))
+    @step(name=list(SERVICES))
     def rolled_back_by_hand(self, name: str) -> None:
-        self.meddled()
+        self.troubled(name)
         with contextlib.suppress(SwarmRefused):
             self.swarm.roll_back(self.ids[name])
-        self.moved_by_hand(name)
 
-    def moved_by_hand(self, name: str) -> None:
-        """Note which leases were over when somebody moved a service to them."""
-        view = self.look()
-        for mirror in view.mirrors:
-            if mirror.leased and mirror.id in view.service_by_name[name].secret_ids:
-                ended = mirror.leased.lease not in self.leases.leases
-                self.by_hand |= {mirror.leased.lease} if ended or mirror.leased.over else set()
-
-    @rule(
-        name=st.sampled_from(list(SERVICES)),
-        replicas=st.integers(0, 3),
-        away=st.sampled_from([0, 1, 8]),
-        same=st.booleans(),
+    @step(
+        name=list(SERVICES),
+        replicas=range(4),
+        away=[0, 1, 8],
+        same=EITHER,
     )
     def deployed_again(self, name: str, replicas: int, away: int, same: bool) -> None:
         """A stack is removed and deployed again."""
-        self.meddled()
+        self.troubled(name)
         (self.ids[name],) = self.deploy_again([self.ids[name]], replicas, away, same=same)
-        self.moved_by_hand(name)
-        self.meddled()
+        self.troubled(name)
 
-    @rule(after=WRITES, unseen=st.integers(0, 3))
+    @step(after=WRITES, unseen=range(4))
     def the_engine_restarts(self, after: int, unseen: int) -> None:
-        self.meddled()
         self.engine_restarts(after, unseen)
-        self.meddled()
 
-    @rule(name=st.sampled_from(list(SERVICES)), count=st.integers(0, 3))
+    @step(name=list(SERVICES), count=range(4))
     def scaled(self, name: str, count: int) -> None:
-        self.meddled()
+        self.troubled(name)
 
         def change(spec: Json) -> None:
             spec["Mode"]["Replicated"]["Replicas"] = count
 
         self.swarm.edit(self.ids[name], change)
 
-    @rule(name=st.sampled_from(list(SERVICES)))
+    @step(name=list(SERVICES))
     def falls_ill(self, name: str) -> None:
-        self.meddled()
         self.swarm.sick.add(name)
 
-    @rule(name=st.sampled_from(list(SERVICES)))
+    @step(name=list(SERVICES))
     def no_longer_passes(self, name: str) -> None:
         """Its tasks stay up, and its verification fails, if there is one."""
-        self.meddled()
         self.refuted.add(name)
 
-    @precondition(lambda self: self.swarm.sick or self.refuted)
-    @rule()
+    @step()
     def all_are_cured(self) -> None:
-        self.meddled()
         self.swarm.sick.clear()
         self.refuted.clear()
+
+
+def _of_kind(secret: DesiredSecret, kind: str) -> DesiredSecret:
+    if kind == "static":
+        return replace(secret, source=StaticRoles("", "db", PAIR))
+    if kind == "pipeline":
+        return replace(
+            secret,
+            source=KvPath("", "kv", secret.name),
+            content=replace(secret.content, lease=KvLease("id", "accessor", secret.source)),
+            lease=replace(secret.lease, rotate_every=None, rotate_on=None),
+        )
+    return secret

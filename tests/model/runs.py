@@ -1,12 +1,29 @@
-"""How many examples a model tries: always the same few, or many new ones in the long form."""
+"""Seeded runs of a model.
+
+A seed gives the same steps whatever the bridge's code is, so two implementations can be compared
+on it. Hypothesis cannot offer that: it draws constants from all imported modules.
+
+``BRIDGE_MODEL_SEED=N`` begins the long form at another seed. ``BRIDGE_MODEL_SHRINK=1`` removes the
+steps that a failure does not need before it is printed.
+"""
 
 from __future__ import annotations
 
-import pytest
-from hypothesis import HealthCheck, Phase, settings
-from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
+import os
+import random
+import traceback
+from collections.abc import Callable, Sequence
+from itertools import product
+from typing import Any, TypeVar
 
-_PATIENT = settings(deadline=None, suppress_health_check=list(HealthCheck))
+import pytest
+
+_F = TypeVar("_F", bound=Callable[..., None])
+
+Script = list[tuple[str, dict[str, Any]]]
+"""Names of a model's methods, each with its arguments; the first one is ``begin``."""
+
+EITHER = (False, True)
 _BATCHES = 20
 
 in_batches = pytest.mark.parametrize(
@@ -15,23 +32,85 @@ in_batches = pytest.mark.parametrize(
 """Split a long form into tests that all processes share, and that each end within the time-out."""
 
 
-def short_form(*, examples: int, steps: int) -> settings:
-    """Return settings with which each run tries the same examples."""
-    return settings(_PATIENT, max_examples=examples, stateful_step_count=steps, derandomize=True)
+def step(**choices: Sequence[Any]) -> Callable[[_F], _F]:
+    """Mark a method as something that may happen, with the values that each argument may take."""
+
+    def mark(method: _F) -> _F:
+        vars(method)["choices"] = choices
+        return method
+
+    return mark
 
 
-def run_batch(model: type[RuleBasedStateMachine], *, examples: int, steps: int) -> None:
-    """Try one batch's share of so many random examples.
+def tuples(values: Sequence[Any], size: int) -> list[tuple[Any, ...]]:
+    """Return all tuples of so many of the values."""
+    return list(product(values, repeat=size))
 
-    One that fails is printed as it was found: they are too slow for Hypothesis to shrink. It is not
-    stored, or every other batch would fail on it too.
-    """
-    batch = settings(
-        _PATIENT,
-        max_examples=examples // _BATCHES,
-        stateful_step_count=steps,
-        derandomize=False,
-        database=None,
-        phases=[Phase.generate],
+
+def script_of(model: type, seed: int, steps: int) -> Script:
+    """Draw a run. It uses only some kinds of steps, so that these meet each other often."""
+    chance = random.Random(seed)
+    members = (member for base in model.__mro__ for member in vars(base).items())
+    choices = {name: member.choices for name, member in members if hasattr(member, "choices")}
+    kinds = sorted(choices.keys() - {"begin"})
+    kinds = chance.sample(kinds, chance.randint(len(kinds) // 4, len(kinds)))
+    kinds += ["time_passes"] * (len(kinds) // 6)
+    return [
+        (name, {key: chance.choice(values) for key, values in choices[name].items()})
+        for name in ("begin", *chance.choices(kinds, k=steps))
+    ]
+
+
+def failure_of(model: type, script: Script) -> AssertionError | None:
+    """Play a script to its end; return the promise that was broken, if any."""
+    made = model()
+    try:
+        for name, arguments in script:
+            getattr(made, name)(**arguments)
+        made.teardown()
+    except AssertionError as error:
+        return error
+    return None
+
+
+def shrunk(model: type, script: Script, error: AssertionError) -> Script:
+    """Return the script without the steps that it does not need to fail at the same assertion."""
+    size = len(script)
+    while size := size // 2:
+        for end in range(len(script), 1, -size):
+            shorter = script[: max(1, end - size)] + script[end:]
+            found = failure_of(model, shorter)
+            if found and _place(found) == _place(error):
+                script = shorter
+    return script
+
+
+def _place(error: AssertionError) -> int | None:
+    return traceback.extract_tb(error.__traceback__)[-1].lineno
+
+
+def as_python(model: type, script: Script) -> str:
+    """Return a script as the body of a test."""
+    calls = (
+        f"model.{name}({', '.join(f'{key}={value!r}' for key, value in arguments.items())})"
+        for name, arguments in script
     )
-    run_state_machine_as_test(model, settings=batch)
+    return "\n".join((f"model = {model.__name__}()", *calls, "model.teardown()"))
+
+
+def run(model: type, seed: int, *, steps: int) -> None:
+    """Play the script of a seed; a failure prints it."""
+    script = script_of(model, seed, steps)
+    error = failure_of(model, script)
+    if error:
+        if os.environ.get("BRIDGE_MODEL_SHRINK"):
+            script = shrunk(model, script, error)
+        error.add_note(f"# seed {seed}\n{as_python(model, script)}")
+        raise error
+
+
+def run_batch(model: type, batch: int, *, examples: int, steps: int) -> None:
+    """Play one batch's share of so many seeds."""
+    first = int(os.environ.get("BRIDGE_MODEL_SEED", "100"))
+    for seed in range(first + batch, first + examples, _BATCHES):
+        run(model, seed, steps=steps)

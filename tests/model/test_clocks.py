@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import io
 
-from hypothesis import Phase, settings
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
+import pytest
 
 from bridge import logs
 from bridge.config import Configuration
@@ -28,8 +26,9 @@ from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSett
 from bridge.observe_swarm import look_at_swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
+from tests.model.bench import Verdicts
 from tests.model.clocks import Machine
-from tests.model.runs import in_batches, run_batch, short_form
+from tests.model.runs import in_batches, run, run_batch, step
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
 
 HOUR = 3600.0
@@ -40,14 +39,14 @@ PEACE = 100
 ROTATION = 60
 """Seconds in which a generation is made, baked, and the former one ended."""
 
-BRIDGES = st.sampled_from([0, 1])
+BRIDGES = [0, 1]
 
 
-class ClockModel(RuleBasedStateMachine):
+class ClockModel:
     """One leased secret on one service, and two bridges on machines of their own."""
 
     def __init__(self) -> None:
-        super().__init__()
+        self.verdicts = Verdicts()
         self.said = io.StringIO()
         logs.configure(self.said)
         self.clock = Clock()
@@ -76,10 +75,19 @@ class ClockModel(RuleBasedStateMachine):
         )
         configuration = Configuration(desired, servers)
         self.machines = [
-            Machine(configuration, self.vault, self.swarm, self.clock, self.others_go_on)
+            Machine(
+                configuration,
+                self.vault,
+                self.swarm,
+                self.clock,
+                self.verdicts.kept(self.others_go_on),
+            )
             for _ in range(2)
         ]
         self._seen, self._in_use = b"", set[str]()
+
+    @step()
+    def begin(self) -> None:
         self.seconds(ROTATION)
 
     # --- time ------------------------------------------------------------------------------------
@@ -90,21 +98,22 @@ class ClockModel(RuleBasedStateMachine):
             self.swarm.tick()
             for machine in self.machines:
                 machine.go()
+            self.verdicts.check()
             self.no_lease_in_use_ends()
 
     def others_go_on(self, _stopped: Machine, seconds: float) -> None:
         """A bridge is stopped in the middle of a call, and wakes up later."""
         self.seconds(seconds)
 
-    @rule(count=st.integers(1, 30))
+    @step(count=range(1, 31))
     def time_passes(self, count: int) -> None:
         self.seconds(count)
 
-    @rule(which=BRIDGES, by=st.sampled_from([-48.0, -2.0, -0.1, 0.1, 2.0, 48.0]))
+    @step(which=BRIDGES, by=[-48.0, -2.0, -0.1, 0.1, 2.0, 48.0])
     def a_wall_clock_is_set(self, which: int, by: float) -> None:
         self.machines[which].ahead += by * HOUR
 
-    @rule(by=st.sampled_from([-2.0, 2.0]))
+    @step(by=[-2.0, 2.0])
     def all_wall_clocks_are_set(self, by: float) -> None:
         """And long enough passes to miss a renewal."""
         for machine in self.machines:
@@ -113,7 +122,7 @@ class ClockModel(RuleBasedStateMachine):
 
     # --- what happens to bridges -----------------------------------------------------------------
 
-    @rule(which=BRIDGES, calls=st.integers(0, 30), seconds=st.sampled_from([5.0, 40.0]))
+    @step(which=BRIDGES, calls=range(31), seconds=[5.0, 40.0])
     def stopped_at_a_call(self, which: int, calls: int, seconds: float) -> None:
         """In the middle of a rotation; another one may lead by the time that it wakes."""
         self.ask()
@@ -121,7 +130,7 @@ class ClockModel(RuleBasedStateMachine):
         self.seconds(PEACE)
         self.machines[which].stop = None
 
-    @rule(which=BRIDGES, wait=st.integers(0, 15))
+    @step(which=BRIDGES, wait=range(16))
     def renewals_are_lost(self, which: int, wait: int) -> None:
         """It may act on what it held for a while, and must not do what cannot be undone."""
         self.ask()
@@ -131,7 +140,7 @@ class ClockModel(RuleBasedStateMachine):
         self.machines[which].lost = False
         self.seconds(PEACE)
 
-    @rule(which=BRIDGES)
+    @step(which=BRIDGES)
     def killed(self, which: int) -> None:
         self.machines[which].start()
         self.seconds(PEACE)
@@ -140,7 +149,7 @@ class ClockModel(RuleBasedStateMachine):
         """Ask for a rotation, in Vault alone."""
         self.vault.write("go", "again")
 
-    @rule(wait=st.integers(0, 12), by=st.sampled_from([-2.0, 0.0, 2.0]))
+    @step(wait=range(13), by=[-2.0, 0.0, 2.0])
     def a_rotation_ends_in_time(self, wait: int, by: float) -> None:
         """Whatever is done to the clocks in its middle: bake, grace and end take seconds."""
         self.seconds(PEACE + ROTATION)
@@ -178,18 +187,16 @@ class ClockModel(RuleBasedStateMachine):
             self._seen, self._in_use = contents, {found.lease for found in leased if found}
         return self._in_use
 
-    @invariant()
-    def who_does_not_lead_writes_nothing_that_lasts(self) -> None:
+    def teardown(self) -> None:
+        """Who does not lead has written nothing that lasts."""
         assert [machine.wrong for machine in self.machines] == [[], []]
 
 
-TestClockModel = ClockModel.TestCase
-TestClockModel.settings = settings(
-    short_form(examples=3, steps=10),
-    phases=[Phase.explicit, Phase.generate],  # minutes pass in a step, so that shrinking takes long
-)
+@pytest.mark.parametrize("seed", range(2))
+def test_a_few_random_examples(seed: int) -> None:
+    run(ClockModel, seed, steps=10)
 
 
 @in_batches
 def test_many_random_examples(batch: int) -> None:
-    run_batch(ClockModel, examples=300, steps=20)
+    run_batch(ClockModel, batch, examples=300, steps=20)

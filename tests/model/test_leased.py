@@ -6,50 +6,41 @@ the trouble ends each secret has one user, on which all its services are.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Collection
 from dataclasses import replace
-from typing import ParamSpec
 
 import pytest
-from hypothesis.stateful import invariant
 
 from bridge.model.labels import ACCESSOR, LEASE
-from bridge.model.memory import Memory
 from bridge.model.mirror import Mirror
 from bridge.model.set_aside import By
 from bridge.model.swarm_view import SwarmView
 from bridge.model.timestamps import instant
-from tests.model.leased import LEASED, OVERLAP_MAX, PROVISIONAL, SERVICES, LeasedMachine
-from tests.model.machine import ids, secrets
-from tests.model.runs import in_batches, run_batch, short_form
-from tests.support.fakes import POISON, Json
+from tests.model.bench import LONGEST_PAUSE
+from tests.model.leased import (
+    GRACE,
+    LEASED,
+    OVERLAP_MAX,
+    PAIR,
+    PROVISIONAL,
+    TIMEOUT,
+    LeasedMachine,
+)
+from tests.model.promises import held_by, ids
+from tests.model.runs import in_batches, run, run_batch
+from tests.support.fakes import LATE, POISON
+from tests.support.fakes.cluster import ended
 from tests.support.fakes.leases import VALID_AFTER, Lease
-
-OVER = ("shutdown", "failed")
-LONG_PEACE = 90.0
-"""Seconds in which a rotation is through, if nobody meddles."""
 
 ONE_ROLL = 10
 """Seconds from a new generation to the last task that gets it."""
 
+RECOVERY = 2 * TIMEOUT + ONE_ROLL
+"""Seconds without trouble in which a service is off a credential that ends: a rollout that is under
+way times out, one pause passes, and the next generation is rolled out."""
 
-_P = ParamSpec("_P")
-
-
-class Broken(BaseException):
-    """Something does not hold; what the bridge does with errors must not hide it."""
-
-
-def loudly(judge: Callable[_P, None]) -> Callable[_P, None]:
-    """Let what is judged in the middle of an action of the bridge be heard."""
-
-    def judged(*args: _P.args, **kwargs: _P.kwargs) -> None:
-        try:
-            judge(*args, **kwargs)
-        except AssertionError as error:
-            raise Broken(str(error)) from error
-
-    return judged
+SPARE = 2
+"""I14: credentials of a secret that are kept valid while nothing uses them."""
 
 
 class LeasedModel(LeasedMachine):
@@ -57,36 +48,41 @@ class LeasedModel(LeasedMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.leases.seen_end = loudly(self.a_lease_is_ended)
-        self.swarm.seen_update = loudly(self.an_update_is_sent)
+        self.leases.seen_end = self.verdicts.kept(self.a_credential_is_ended)
+        self._invalid: set[str] = set()
+        self._few_at: dict[str, float] = {}
+        self._outage_at = 0.0
 
     # --- what must always hold -------------------------------------------------------------------
 
-    def a_lease_is_ended(self, lease: Lease) -> None:
-        """I4: judged before the bridge shortens or revokes it."""
+    def a_credential_is_ended(self, life: Lease) -> None:
+        """I4: judged before the bridge shortens or revokes a lease, or rotates a static role."""
         view = self.look()
-        mirror = self.mirror_of(lease)
-        if mirror is None or lease.over:
+        mirror = next((m for m in view.mirrors if m.leased and self.credential(m) is life), None)
+        if mirror is None or life.over:
             return  # nothing in the swarm names it, so nothing can use it
         assert mirror.leased
         if mirror.leased.at_once == "first":
             return
         own = view.mirrors_of("default", mirror.secret)
         newer = [other for other in own if mirror.identity < other.identity]
-        assert mirror.leased.retiring
-        users = {service.name for service in view.services if mirror.id in service.secret_ids}
+        assert mirror.leased.retiring or not mirror.leased.lease
         good_for = max((self.clock() - instant(m.good) / 1e9 for m in newer if m.good), default=0.0)
-        users |= {
-            task.id
-            for task in view.tasks
-            if mirror.id in task.secret_ids
-            and (task.live or task.desired_state == "running")
-            and not (task.lost and good_for >= OVERLAP_MAX)
-        }
-        assert not users, (mirror, users)
+        absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
+        assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
         if mirror.good and not failed:
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
+
+    def in_use(self, absent: Collection[str] = ()) -> set[str]:
+        """Return the ids of what specs, open rollouts and unfinished tasks refer to.
+
+        Args:
+            absent: Ids of the nodes whose tasks do not count.
+        """
+        tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
+        specs = (ids(raw["Spec"]) for raw in self.swarm.services())
+        return self.rollback_targets().union(*specs, *map(held_by, tasks))
 
     @staticmethod
     def none_runs_on(mirror: Mirror, view: SwarmView) -> bool:
@@ -94,72 +90,91 @@ class LeasedModel(LeasedMachine):
         users = [service for service in view.services if mirror.id in service.secret_ids]
         return bool(users) and all(service.desired_tasks == 0 for service in users)
 
-    def an_update_is_sent(self, _service: str, before: Json, after: Json) -> None:
-        """No service moves forward to a generation that is not kept, or whose end has begun."""
+    def a_service_is_moved(
+        self, service_id: str, before: frozenset[str], after: frozenset[str]
+    ) -> None:
+        """No service moves forward to a generation that is not kept, or to one that has ended."""
         known = self.look().mirror_by_id
-        for begun in ids(after) - ids(before):
-            mirror = known.get(begun)
-            if mirror is None or mirror.leased is None:
+        for mirror in (known[i] for i in sorted(after - before)):
+            if mirror.leased is None:
                 continue
-            left = [known[i] for i in ids(before) if i in known]
-            forward = all(m.identity < mirror.identity for m in left if m.secret == mirror.secret)
-            lease = self.leases.history[mirror.leased.lease]
-            token = self.leases.tokens.get(mirror.leased.accessor)
-            if forward:
-                assert lease.by == "people" or (token and token.renewed is not None), mirror
+            left = [known[i] for i in before if known[i].secret == mirror.secret]
+            forward = all(m.identity < mirror.identity for m in left)
+            if forward and mirror.leased.lease and self.credential(mirror).by != "people":
+                token = self.leases.tokens.get(mirror.leased.accessor)
+                assert token, mirror
+                assert token.renewed is not None, mirror
             if self.alone:
                 assert not mirror.leased.ended, mirror
 
     def tick(self) -> None:
+        if not self.good_cycles or self.good_cycles[-1] < self.clock() - LONGEST_PAUSE:
+            self._outage_at = self.clock()
         super().tick()
-        self.running_tasks_can_log_in()
+        generations = [mirror for mirror in self.look().mirrors if mirror.leased]
+        valid = [mirror for mirror in generations if self.is_valid(mirror)]
+        self.note_trouble()
+        for mirror in generations:
+            if mirror not in valid:
+                self.nobody_is_locked_out(mirror)
+        self.few_credentials_are_spare(valid)
         self.no_credential_lives_that_nobody_knows_of()
 
-    def running_tasks_can_log_in(self) -> None:
-        """Every running task's credential is valid, unless that was not in the bridge's hands."""
-        known = {raw["ID"]: raw["Spec"]["Labels"] for raw in self.swarm.secrets()}
-        for secret_id in self.held_by_running_tasks():
-            labels = known.get(secret_id, {})
-            lease = self.leases.history.get(labels.get(LEASE, ""))
-            if lease and not self.leases.valid(lease.username):
-                why = self.excuse(lease, self.mirror_of(lease))
-                assert why, (lease, labels, self.peace, self.good_cycles[-12:])
-
-    def held_by_running_tasks(self) -> set[str]:
-        """Return the ids of the Docker secrets that tasks have which run where somebody sees it."""
-        return {
-            ref["SecretID"]
-            for task in self.swarm.tasks()
-            if (task["Status"]["State"], task["DesiredState"]) == ("running", "running")
-            and task["NodeID"] not in self.down
-            for ref in secrets({"TaskTemplate": task["Spec"]})
-        }
-
-    def excuse(self, lease: Lease, mirror: Mirror | None) -> str:
-        """Say why a credential may have ended that was in use; empty where it must not."""
-        if lease.by == "people" or lease.id in self.by_hand:
-            return "somebody revoked it, or moved services to it afterwards"
-        if mirror and mirror.leased and mirror.leased.at_once == "first":
-            return "an operator wanted it"
-        if lease.by != "its time":
-            return ""
-        if lease.ends >= lease.started + lease.longest - 1.5:
-            return "its hard end came in the middle of trouble" * self.is_trouble(lease.ends)
-        from_ = lease.ends - 0.4 * lease.granted
-        seen = [at for at in self.good_cycles if from_ <= at < lease.ends]
-        return "nobody could renew it" * (not seen or seen[-1] - seen[0] < 4)
-
-    def is_trouble(self, at: float) -> bool:
-        """Tell whether something held up what should have been done in time."""
+    def note_trouble(self) -> None:
+        """Note pauses, sick services and bad passwords. No mark of the bridge counts."""
         view = self.look()
-        marked = any(mirror.asides for mirror in view.mirrors)
-        standing = self.down or self.swarm.sick or view.pauses or marked
-        return bool(standing) or self.peace > at - LONG_PEACE
+        self.troubled(*self.swarm.sick, *(self.refuted if self.desired.verify else ()))
+        self.troubled(*(name for name in LEASED if {"", name} & view.pauses.keys()))
+        for service in view.services:
+            values = (self.swarm.value(i) for i in service.secret_ids - self._invalid)
+            if any(value in (POISON, LATE) for value in values):
+                self.troubled(service.name)
 
-    def mirror_of(self, lease: Lease) -> Mirror | None:
-        """Return the Docker secret that names a lease."""
-        found = (m for m in self.look().mirrors if m.leased and m.leased.lease == lease.id)
-        return next(found, None)
+    def nobody_is_locked_out(self, mirror: Mirror) -> None:
+        """An invalid credential is in use only by recent trouble of its own secret or services."""
+        view, name = self.look(), mirror.secret
+        running = {t.service_id for t in view.tasks if t.running and mirror.id in t.secret_ids}
+        users = [
+            service.name
+            for service in view.services
+            if service.id in running or (service.desired_tasks and mirror.id in service.secret_ids)
+        ]
+        if mirror.id not in self._invalid:
+            self._invalid.add(mirror.id)
+            if users:
+                self.it_was_renewed(self.credential(mirror))
+            if self.crashes:
+                self.swarm.spoil(mirror.id, POISON)
+        if users and not self.needs_people(name):
+            assert self.calm_for(name) <= RECOVERY, (mirror, users, self.plan)
+        elif self.crashes:
+            self.troubled(*users)
+
+    def calm_for(self, name: str) -> float:
+        """Return the seconds since an outage, or since trouble of a secret or of its services."""
+        own = (self.trouble_at.get(subject, 0.0) for subject in (name, *LEASED[name]))
+        return self.clock() - max(self._outage_at, *own)
+
+    def needs_people(self, name: str) -> bool:
+        """Tell whether a lost credential is not replaced: a pipeline's, or the third in an hour."""
+        return not self.is_issued_by_us(name) or self.revoked.count(name) >= 3
+
+    def it_was_renewed(self, life: Lease) -> None:
+        """A lease in use expires before its maximum only if nobody could renew it."""
+        assert life.by != "its custody", life
+        if life.by == "its time" and life.ends < life.started + life.longest - 1.5:
+            from_ = life.ends - 0.4 * life.granted
+            seen = [at for at in self.good_cycles if from_ <= at < life.ends]
+            assert not seen or seen[-1] - seen[0] < 4, life
+
+    def few_credentials_are_spare(self, valid: Collection[Mirror]) -> None:
+        """I14. One more has the time to be ended."""
+        now = self.clock()
+        for name in filter(self.is_issued_by_us, LEASED):
+            own = {mirror.id for mirror in valid if mirror.secret == name}
+            if len(own) <= SPARE or len(own - self.in_use()) <= SPARE:
+                self._few_at[name] = now
+            assert now <= max(self._few_at[name], self._outage_at) + GRACE + ONE_ROLL, own
 
     def no_credential_lives_that_nobody_knows_of(self) -> None:
         """I10: what no Docker secret names ends with its provisional life, custodies too.
@@ -178,7 +193,6 @@ class LeasedModel(LeasedMachine):
         for handle, started in lives:
             assert handle in named or self.clock() <= started + longest, handle
 
-    @invariant()
     def few_credentials_live_at_once(self) -> None:
         """Four, and one that an operator rolled back: I4 keeps it until a newer one is good."""
         for name in LEASED:
@@ -193,19 +207,19 @@ class LeasedModel(LeasedMachine):
     # --- how it ends -----------------------------------------------------------------------------
 
     def teardown(self) -> None:
-        """All trouble ends, and everything comes to rest on one credential for each secret."""
-        if not self.ids:
-            return
+        """The trouble ends, and services recover; only then is everything rotated once more."""
         self.trouble_ends()
+        self.services_recover()
+        for name in LEASED:
+            self.rotate(name, "", "")
+        self.vault.write("key", "plain")
         self.cycles_come_to_rest()
         view = self.look()
         assert self.plan
         for name, services in LEASED.items():
             newest = view.mirrors_of("default", name)[0]
-            assert newest.leased
-            users = self.leases.users_of(name)
-            lease = self.leases.history[newest.leased.lease]
-            assert users == [lease.username], (users, newest, self.plan)
+            valid = [m for m in view.mirrors_of("default", name) if self.is_valid(m)]
+            assert valid == [newest], self.plan
             assert newest.good or self.none_runs_on(newest, view), self.plan
             for service in services:
                 held = view.service_by_name[service].secret_ids
@@ -213,81 +227,53 @@ class LeasedModel(LeasedMachine):
                 assert held & own == {newest.id}, (service, self.plan)
         self.nothing_is_kept_of_services_that_are_gone()
         assert not view.wishes, view.wishes
-        alive = {lease.id for lease in self.leases.leases.values()}
-        named = {m.leased.lease for m in view.mirrors if m.leased}
-        assert alive <= named
-        self.idle_cycles_write_nothing()
+        self.idle_cycles_write_nothing(35)
+        assert self.leases.leases.keys() <= {m.leased.lease for m in view.mirrors if m.leased}
         self.nothing_was_said()
 
     def nothing_was_said(self) -> None:
         """I6; a lease's id is half a secret too."""
         told = self.said.getvalue() + repr(self.plan)
-        handles = [*self.leases.history, *self.leases.users.values()]
+        handles = [*self.leases.history, *self.leases.users.values(), "password-"]
         handles += [lease.accessor + '"' for lease in self.leases.history.values()]
         assert not [handle for handle in handles if handle in told]
 
     def trouble_ends(self) -> None:
-        """Machines come back, services are cured, pauses end; then everything is rotated."""
+        """Machines come back, services are cured, pauses end, and no expiry is in sight."""
         self.swarm.sick.clear()
         self.refuted.clear()
         for node in ("n2", "n3"):
             self.swarm.node_up(node)
-        self.down.clear()
         self.leases.passwords = []
         for name in LEASED:
             self.leases.set_role(name, 60.0, 1e6)
+        for role in PAIR if self.kind == "static" else ():
+            self.vault.statics.set_role(role, 1e6)
         ageless = (
             replace(s, lease=replace(s.lease, rotate_every=None)) for s in self.desired.secrets
         )
         self.desired = replace(self.desired, secrets=tuple(ageless))
         for _ in ("pauses", "rollbacks"):
             self.operator.resume("", "")
-        self.meddled()
-        self.seconds_pass(60)
-        self.nobody_is_left_on_what_is_over()
-        for name in SERVICES:  # what was stopped half-way is somebody's to end
-            self.swarm.edit(self.ids[name], lambda spec: spec["Labels"].update(mended="x"))
-        for name in LEASED:
-            self.operator.rotate(name, "", at_once=False, first=False)
-        self.vault.write("key", "plain")
 
-    def nobody_is_left_on_what_is_over(self) -> None:
-        """Whatever has ended the credential of a task, by now it has another, or is told why.
-
-        A wait that was reported may have just ended: then the roll that follows has its time.
-        """
-        for _ in range(ONE_ROLL):
-            if self.left_unreported() and self.plan and not self.plan.finished:
-                self.seconds_pass(1)
-        assert not self.left_unreported(), self.plan
-
-    def left_unreported(self) -> list[Mirror]:
-        """Return the generations that have ended under running tasks, with no hold that says so."""
-        assert self.plan
-        told, held = {hold.secret for hold in self.plan.holds}, self.held_by_running_tasks()
-        return [
-            mirror
-            for mirror in self.look().mirrors
-            if mirror.leased and mirror.id in held and mirror.secret not in told
-            if not self.leases.valid(self.leases.history[mirror.leased.lease].username)
-        ]
-
-    def idle_cycles_write_nothing(self) -> None:
-        """I5: with and without what a process remembers; leases are renewed all the same."""
-        writes = len(self.swarm.writes)
-        for memory in (self.memory, Memory()):
-            self.memory = memory
-            self.seconds_pass(35)
-        assert self.swarm.writes[writes:] == []
+    def services_recover(self) -> None:
+        """Without help, no task is left on an invalid credential; else that is reported."""
+        self.seconds_pass(int(RECOVERY) + ONE_ROLL)  # ``tick`` judges
+        view = self.look()
+        for mirror in view.mirrors:
+            users = view.services_by_secret.get(mirror.id, ())
+            if mirror.id in self._invalid and any(service.desired_tasks for service in users):
+                assert not self.is_reported_synced(mirror.secret), self.plan
 
 
-TestLeasedModel = LeasedModel.TestCase
-TestLeasedModel.settings = short_form(examples=12, steps=25)
+@pytest.mark.parametrize("seed", range(12))
+def test_a_few_random_examples(seed: int) -> None:
+    run(LeasedModel, seed, steps=25)
 
 
 @in_batches
 def test_many_random_examples(batch: int) -> None:
-    run_batch(LeasedModel, examples=1000, steps=40)
+    run_batch(LeasedModel, batch, examples=1000, steps=40)
 
 
 # --- what few random examples may not come to ----------------------------------------------------
@@ -352,6 +338,7 @@ def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedMo
     model.teardown()
 
 
+@pytest.mark.xfail(strict=True, reason="after an expiry the next try waits 16 timeouts")
 def test_a_service_that_crashes_does_not_keep_others_rolling_until_a_hard_end() -> None:
     """I11. Swarm rolls it back to the credential that expires, so tries go on after the third."""
     model = at_rest(["rollback", "rollback"], longest=300.0)

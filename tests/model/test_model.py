@@ -9,25 +9,25 @@ from __future__ import annotations
 from typing import cast
 
 import pytest
-from hypothesis.stateful import invariant
 
-from bridge.decide.services.progress import progress_of
-from bridge.model.labels import WOKEN
-from bridge.model.memory import Memory
+from bridge.errors import VaultRefused
 from bridge.model.mirror import Mirror
 from bridge.model.names import state_config_name
-from bridge.model.reasons import Reason, State
 from bridge.model.set_aside import FAILURES, By
 from bridge.model.swarm_view import SwarmView
 from bridge.model.waves import wave_of
 from bridge.model.world import World
 from bridge.operate import Operator
 from bridge.servers.swarm import Swarm
-from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine, frame, ids, secrets
-from tests.model.runs import in_batches, run_batch, short_form
-from tests.support.fakes import FIRST, LATE, POISON, Json
+from bridge.sources.kv.source import KvPath
+from tests.model.bench import LONGEST_WORK
+from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine
+from tests.model.promises import held_by, ids
+from tests.model.runs import in_batches, run, run_batch
+from tests.support.fakes import FIRST, LATE, POISON
+from tests.support.fakes.store import replicas_of
 
-_BLOCKED = (Reason.CANNOT_BE_SCHEDULED, Reason.IMAGE_MISSING, Reason.CANNOT_START)
+BAD = (POISON, LATE, FIRST)
 
 
 class Model(Machine):
@@ -35,11 +35,20 @@ class Model(Machine):
 
     Attributes:
         baked: Ids of each service and version whose roll was seen to be done, with tasks.
+        failed: Ids of the versions that a task had when it failed, or failed its verification.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.baked: set[tuple[str, str]] = set()
+        self.failed: set[str] = set()
+
+    def tick(self) -> None:
+        super().tick()
+        refuted = {self.ids[name] for name in self.refuted if self.desired.verify}
+        for task in self.swarm.tasks():
+            if task["Status"]["State"] == "failed" or task["ServiceID"] in refuted:
+                self.failed |= held_by(task)
 
     def a_world_is_seen(self, world: World) -> None:
         self.baked |= {
@@ -51,22 +60,17 @@ class Model(Machine):
 
     # --- what must always hold -------------------------------------------------------------------
 
-    def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
-        """I3: never for nothing; one label may change alone, to wake a hung updater.
-
-        Its node may be back by then: that lets the engine pause the update for the task it lost.
-        """
-        if before["TaskTemplate"] == after["TaskTemplate"]:
-            assert before["Labels"].get(WOKEN) != after["Labels"][WOKEN]
-            down = any(node["Status"]["State"] == "down" for node in self.swarm.nodes())
-            status = self.swarm.service(service_id).get("UpdateStatus") or {}
-            assert down or status.get("State") == "paused"
-            return
-        self.nothing_set_aside_is_begun(service_id, ids(before), ids(after))
-        self.no_file_goes_away(service_id, ids(before), ids(after))
+    def a_service_is_moved(
+        self, service_id: str, before: frozenset[str], after: frozenset[str]
+    ) -> None:
+        self.nothing_set_aside_is_begun(service_id, before, after)
+        self.no_file_goes_away(service_id, before, after)
         if self.alone:
-            self.not_too_many_are_in_flight(service_id, ids(before), ids(after))
-            self.the_waves_before_have_it(service_id, ids(before), ids(after))
+            self.the_waves_before_have_it(service_id, before, after)
+
+    def the_bridge_has_written(self) -> None:
+        self.nothing_is_blamed_that_never_started()
+        self.nothing_is_good_that_no_task_has_run()
 
     def nothing_set_aside_is_begun(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
@@ -116,44 +120,6 @@ class Model(Machine):
         mirror = self.look().mirror_by_id.get(secret_id)
         return mirror is not None and not mirror.unproven_record(service_id)
 
-    def not_too_many_are_in_flight(
-        self, service_id: str, before: frozenset[str], after: frozenset[str]
-    ) -> None:
-        """I7: by specs and tasks; what was seen to have failed has given its place free.
-
-        A service fails as a whole, also where one of the versions that it moved to is to blame.
-        One that has converged keeps its place until each task has run for as long as Monitor.
-        What goes back since it lacks tasks waits for none.
-        """
-        view = self.look()
-        assert self.plan
-        held = {
-            service.name
-            for condition in self.plan.conditions
-            for service in condition.services
-            if service.state in {State.DEGRADED, State.HELD}
-        }
-        # A way back that is blocked has no mark, and its condition may name a later hold.
-        held |= {hold.service for hold in self.plan.holds if hold.reason in _BLOCKED}
-        flying = 0
-        for service in view.services:
-            ours = [view.mirror_by_id[i] for i in service.secret_ids if i in view.mirror_by_id]
-            begun = [m for m in ours if m.open_record(service.id)]
-            waits = any(m.aside_for(service.id) or m.block_for(service.id) for m in begun)
-            if service.id == service_id or not begun or waits or service.name in held:
-                continue  # what waits has yet to go back
-            tasks = view.tasks_by_service.get(service.id, ())
-            converged = progress_of(service, tasks, service.secret_ids).converged
-            ages = [self.clock() - task.written for task in tasks if task.running]
-            flying += not (converged and all(age >= service.monitor for age in ages))
-        begun = [view.mirror_by_id[i] for i in after - before if i in view.mirror_by_id]
-        left = [view.mirror_by_id[i] for i in before if i in view.mirror_by_id]
-        back = any(m.secret == old.secret and m.order < old.order for m in begun for old in left)
-        tasks, service = view.tasks_by_service.get(service_id, ()), view.service_by_id[service_id]
-        lacks_tasks = len(progress_of(service, tasks, before).good) < service.desired_tasks
-        if begun and not (back and lacks_tasks):
-            assert flying < self.desired.rollout.max_in_flight, (service_id, held)
-
     def the_waves_before_have_it(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
     ) -> None:
@@ -176,6 +142,7 @@ class Model(Machine):
 
     def a_version_is_removed(self, secret_id: str) -> None:
         """What services come back to stays, whatever is set aside: also while they are gone."""
+        super().a_version_is_removed(secret_id)
         view = self.look()
         mirror = view.mirror_by_id[secret_id]
         own = view.mirrors_of("default", mirror.secret)
@@ -183,70 +150,32 @@ class Model(Machine):
             usable = next((other for other in own if not other.aside_for(place)), None)
             assert usable != mirror, (mirror, place)
 
-    @invariant()
-    def a_service_has_at_most_one_version_of_a_name(self) -> None:
-        """I2."""
-        mirrors = self.look().mirror_by_id if self.ids else {}
-        for raw in self.swarm.services():
-            refs = [ref["SecretID"] for ref in secrets(raw["Spec"])]
-            held = [(mirrors[ref].secret, ref) for ref in refs if ref in mirrors]
-            assert len({name for name, _ in held}) == len(set(held))
-
-    @invariant()
     def nothing_is_blamed_that_never_started(self) -> None:
         """What a service failed on was given to a process of it once."""
-        for mirror in self.look().mirrors if self.ids else ():
+        for mirror in self.look().mirrors:
             for service_id, mark in mirror.asides.items():
                 if mark.by in (By.FAILURE, By.SUSPECT, By.SERVICE):
                     started = {s for s, secret in self.swarm.started if secret == mirror.id}
                     assert started & ({service_id} if service_id else started), (mirror, mark)
 
-    @invariant()
     def nothing_is_good_that_no_task_has_run(self) -> None:
         """Services that are scaled to 0 prove nothing."""
         started = {secret for _, secret in self.swarm.started}
-        assert all(m.id in started for m in self.look().mirrors if m.good) if self.ids else True
-
-    @invariant()
-    def nothing_but_references_was_ever_changed(self) -> None:
-        """I3: each spec is, but for its secrets, one that people wrote."""
-        for raw in self.swarm.services():
-            assert repr(frame(raw["Spec"])) in self.frames[raw["Spec"]["Name"]]
-
-    @invariant()
-    def what_may_be_needed_is_there(self) -> None:
-        """I1: every Spec, PreviousSpec, record and task that has not ended finds its secrets."""
-        there = {raw["ID"] for raw in self.swarm.secrets()}
-        needed = set()
-        for raw in self.swarm.services():
-            for spec in (raw["Spec"], raw.get("PreviousSpec")):
-                needed |= {ref["SecretID"] for ref in secrets(spec or {})}
-        for task in self.swarm.tasks():
-            if task["Status"]["State"] == "running":
-                needed |= {ref["SecretID"] for ref in secrets({"TaskTemplate": task["Spec"]})}
-        assert needed <= there
+        assert all(m.id in started for m in self.look().mirrors if m.good)
 
     # --- how it ends -----------------------------------------------------------------------------
 
     def teardown(self) -> None:
-        """All trouble ends, good versions are written, and everything comes to rest on them."""
-        if not self.ids:
-            return
+        """The trouble ends, and services recover; only then are good versions written."""
         self.trouble_ends()
+        self.services_recover()
+        for path in ("db", "key"):
+            self.rotate(path, "good")
         self.cycles_come_to_rest()
         view = self.look()
-        newest = {
-            mirror.id: mirror.secret
-            for mirror in view.mirrors
-            if mirror == _newest(view, mirror.secret)
-        }
-        for service in view.services:
-            assert {newest.get(ref.secret_id) for ref in service.references} == set(
-                NAMES[service.name]
-            ), (service, self.plan)
-        self.nothing_but_references_was_ever_changed()
-        self.what_may_be_needed_is_there()
-        self.idle_cycles_write_nothing()
+        assert not self.left_behind(), self.plan
+        assert all(self.is_reported_synced(path) for path in ("db", "key")), self.plan
+        self.idle_cycles_write_nothing(10)
         kept = [*self.swarm.secrets(), self.swarm.config(state_config_name("default"))]
         assert CANARY not in self.said.getvalue() + repr(kept) + repr(self.plan)  # I6
         self.nothing_is_kept_of_services_that_are_gone()
@@ -264,7 +193,7 @@ class Model(Machine):
         assert all(left.count(secret) <= self.desired.retain.versions for secret in left)
 
     def trouble_ends(self) -> None:
-        """Machines come back, services are cured, pauses end; then good versions are written."""
+        """Machines come back, services are cured, pauses end."""
         self.swarm.sick.clear()
         self.refuted.clear()
         self.swarm.unplaced.clear()
@@ -274,34 +203,70 @@ class Model(Machine):
         operator = Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
         for _ in ("pauses", "rollbacks"):
             operator.resume("", "")
-        self.seconds_pass(60, rest=8)
-        self.values += 1
-        for path in ("db", "key"):
-            self.vault.write(path, f"{CANARY}-last-{self.values}")
-        for name in NAMES:  # what somebody else's update left stopped half-way is theirs to end
-            self.swarm.edit(self.ids[name], lambda spec: spec["Labels"].update(mended="x"))
-        self.keep_frames()
 
-    def idle_cycles_write_nothing(self) -> None:
-        """I5: with and without what a process remembers."""
-        writes = len(self.swarm.writes)
-        for memory in (self.memory, Memory()):
-            self.memory = memory
-            self.seconds_pass(10)
-        assert self.swarm.writes[writes:] == []
+    def services_recover(self) -> None:
+        """I8, I10: without help, each service gets the current version unless a task failed on it.
+
+        Whatever is left behind is not reported as synced.
+        """
+        self.seconds_pass(60, rest=8)
+        for _ in range(LONGEST_WORK // 20):
+            if self.left_without_cause():
+                self.seconds_pass(20)
+        assert not self.left_without_cause(), (self.left_without_cause(), self.plan)
+        for service, name in self.left_behind():
+            if not self.crashes(service):
+                assert not self.is_reported_synced(name), (service, self.plan)
+
+    def left_behind(self) -> list[tuple[str, str]]:
+        """I12: return each service and secret whose tasks do not all have Vault's current value."""
+        found = []
+        for service, names in NAMES.items():
+            raw = self.swarm.service(self.ids[service])
+            whole = len(self.up_to_date(raw)) == replicas_of(raw)
+            files = [self.swarm.value(i) for i in ids(raw["Spec"])]
+            for name in names:
+                value = self.current_value(name)
+                if value and not (whole and any(value in file for file in files)):
+                    found.append((service, name))
+        return found
+
+    def left_without_cause(self) -> list[tuple[str, str]]:
+        """Return those of ``left_behind`` that no failure on the current value explains."""
+        tried = [self.swarm.value(m.id) for m in self.look().mirrors if m.id in self.failed]
+        return [
+            (service, name)
+            for service, name in self.left_behind()
+            if not any(self.current_value(name) in file for file in tried)
+        ]
+
+    def crashes(self, service: str) -> bool:
+        """Tell whether a service's spec has a value on which tasks fail."""
+        spec = self.swarm.service(self.ids[service])["Spec"]
+        return any(self.swarm.value(i) in BAD for i in ids(spec))
+
+    def current_value(self, path: str) -> str:
+        """Return the latest value of a path; empty if it is bad or cannot be read."""
+        try:
+            read = self.vault.read_version(KvPath("", "kv", path), self.vault.current(path))
+        except VaultRefused:
+            return ""
+        value: str = read["data"]["password"]
+        return "" if value in BAD else value
 
 
 def _newest(view: SwarmView, name: str) -> Mirror:
     return max((m for m in view.mirrors if m.secret == name), key=lambda m: m.order)
 
 
-TestModel = Model.TestCase
-TestModel.settings = short_form(examples=16, steps=30)
+@pytest.mark.parametrize("seed", range(16))
+def test_a_few_random_examples(seed: int) -> None:
+    run(Model, seed, steps=30)
 
 
 @in_batches
 def test_many_random_examples(batch: int) -> None:
-    run_batch(Model, examples=1000, steps=40)
+    run_batch(Model, batch, examples=1000, steps=40)
 
 
 # --- what few random examples may not come to ----------------------------------------------------

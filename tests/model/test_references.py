@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hypothesis import given, settings
-from hypothesis.stateful import rule
 
 from bridge.model.actions import RollService
 from bridge.model.content.payload import Concealed
@@ -45,11 +44,6 @@ class Rolled(Bench):
         self.desired = replace(self.desired, secrets=(secret,))
         self.vault.write("db", "two")
 
-    @rule()
-    def one_cycle(self) -> None:
-        """Run one; a bench has to have a rule, and this one has no others."""
-        self.cycle()
-
     def references(self) -> tuple[Reference, ...]:
         """Return what the service has, by the names of the Docker secrets."""
         (service,) = self.look().services
@@ -65,7 +59,7 @@ class Rolled(Bench):
         raise AssertionError("it does not come to rest (I5)")
 
 
-@settings(deadline=None)
+@settings(deadline=None, derandomize=True)
 @given(case=CASES)
 def test_what_is_configured_changes_the_reference_with_that_target_only(case: Case) -> None:
     bench = Rolled(case)

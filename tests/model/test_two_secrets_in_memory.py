@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import cast
 
 import pytest
-from hypothesis.stateful import rule
 
 from bridge.model.desired import (
     Content,
@@ -52,11 +51,6 @@ class Pair(Bench):
         self.comes("db", "good")
         self.comes("key", "good")
         self.seconds_pass(60, rest=3)
-
-    @rule()
-    def one_cycle(self) -> None:
-        """Run one; a bench has to have a rule."""
-        self.cycle()
 
     def comes(self, name: str, value: str) -> None:
         """Write a version to Vault."""

@@ -136,14 +136,14 @@ class FakeLeases:
 
     def issue(self, role: DatabaseRole, meta: dict[str, str]) -> Issued:
         """As the real one: a custody first, which is let go where there is no credential."""
-        token = self._write("custody", lambda: self._custody_token(meta))
+        token = self.write("custody", lambda: self._custody_token(meta))
         if self.batch:
             raise VaultRefused(
                 Reason.CUSTODY_REFUSED,
                 "Vault gives us batch tokens, which have no accessor to keep a lease alive by",
             )
         try:
-            return self._write("issue", lambda: self._issue(role, token))
+            return self.write("issue", lambda: self._issue(role, token))
         except VaultError:
             self.let_go(token.accessor)
             raise
@@ -167,11 +167,11 @@ class FakeLeases:
 
     def renew(self, lease: str) -> None:
         """As the real one."""
-        self._write("renew lease", lambda: self._renew(lease, None))
+        self.write("renew lease", lambda: self._renew(lease, None))
 
     def shorten(self, lease: str, seconds: float) -> None:
         """As the real one: a renewal that asks for less."""
-        self._write("shorten lease", lambda: self._renew(lease, max(1, int(seconds))))
+        self.write("shorten lease", lambda: self._renew(lease, max(1, int(seconds))))
 
     def revoke(self, lease: str) -> None:
         """As the real one: that of one which is not there is a success."""
@@ -184,7 +184,7 @@ class FakeLeases:
                 self._end(found, "bridge")
                 self._settle()
 
-        self._write("revoke lease", act)
+        self.write("revoke lease", act)
 
     def token(self, accessor: str) -> Json | None:
         """As the real one."""
@@ -212,7 +212,7 @@ class FakeLeases:
             token = self._token(accessor, "renew-accessor")
             token.ends, token.renewed = token.started + VAULTS_OWN_MAX, self._clock()
 
-        self._write("renew custody", act)
+        self.write("renew custody", act)
 
     def revoke_token(self, accessor: str) -> None:
         """As the real one: what hangs on it ends with it, as soon as the database lets it."""
@@ -224,7 +224,7 @@ class FakeLeases:
             self._drop_token(accessor, "bridge")
             self._settle()
 
-        self._write("revoke custody", act)
+        self.write("revoke custody", act)
 
     # --- what people do, and time ----------------------------------------------------------------
 
@@ -263,21 +263,23 @@ class FakeLeases:
 
     # --- inside ----------------------------------------------------------------------------------
 
-    def _write(self, what: str, act: Callable[[], _T]) -> _T:
+    def write(self, what: str, act: Callable[[], _T]) -> _T:
+        """Carry out a write of the bridge, with the trouble that is planted."""
         self.trouble(what, False)
-        self._reachable()
+        self.reach()
         done = act()
         self.count[what] = self.count.get(what, 0) + 1
         self.trouble(what, True)
         return done
 
-    def _reachable(self) -> None:
+    def reach(self) -> None:
+        """Raise if Vault is away."""
         if self.away:
             raise VaultUnreachable("no answer", everywhere=True)
         self._settle()
 
     def _asked(self, place: str) -> None:
-        self._reachable()
+        self.reach()
         if place in self.forbidden:
             raise VaultRefused(Reason.PERMISSION_DENIED, f"the bridge's token may not use {place}")
 

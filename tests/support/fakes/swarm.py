@@ -82,7 +82,7 @@ class FakeSwarm:
         }
         names = {key: raw["Spec"]["Name"] for key, raw in store.configs.items()}
         told: list[Json] = []
-        for place in now.keys() | self._told.keys():
+        for place in sorted(now.keys() | self._told.keys()):
             if now.get(place) != self._told.get(place):
                 action = "remove" if place not in now else "update"
                 action = "create" if place not in self._told else action
@@ -269,6 +269,10 @@ class FakeSwarm:
         change(spec)
         self._check_references(spec)
         self._put(service, spec)
+
+    def value(self, secret_id: str) -> str:
+        """Return what tasks find in the file of a secret."""
+        return self._store.data[secret_id].decode()
 
     def spoil(self, secret_id: str, content: str) -> None:
         """Let tasks fare with a secret as with another content: its credential is over."""

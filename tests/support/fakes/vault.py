@@ -12,6 +12,7 @@ from bridge.servers.vault.folders import Read
 from bridge.sources.folder import Apart, Page, Unit
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.leases import FakeLeases
+from tests.support.fakes.statics import FakeStatics
 from tests.support.fakes.store import Clock, Json, copied
 
 
@@ -20,6 +21,7 @@ class FakeVault:
 
     Attributes:
         leases: What concerns the database engine.
+        statics: What concerns its static roles.
         folders: What concerns many paths at once.
         logins: How often the bridge has logged in.
     """
@@ -29,8 +31,9 @@ class FakeVault:
         self._clock = clock
         self._ticks = itertools.count(1)
         self.documents: dict[str, Json] = {}
-        self.values: dict[tuple[str, int], str] = {}
+        self.values: dict[tuple[str, int], Json] = {}
         self.leases = FakeLeases(clock)
+        self.statics = FakeStatics(clock, self.leases, self._time)
         self.folders = FakeFolders(self)
         self.logins = 1
 
@@ -75,7 +78,7 @@ class FakeVault:
                 Reason.VERSION_DELETED, f"version {version} of {path} cannot be read any more"
             )
         value = self.values[path.path, version]
-        return {"data": {"password": value}, "metadata": {**entry, "version": version}}
+        return {"data": dict(value), "metadata": {**entry, "version": version}}
 
     def is_up(self) -> bool:
         """As the real one."""
@@ -83,8 +86,8 @@ class FakeVault:
 
     # --- what the security team does -------------------------------------------------------------
 
-    def write(self, path: str, value: str) -> int:
-        """Write a version; returns its number."""
+    def write(self, path: str, value: str, **more: str) -> int:
+        """Write a version with the field ``password``, and more; returns its number."""
         now = self._time()
         document = self.documents.setdefault(
             path, {"created_time": now, "current_version": 0, "versions": {}}
@@ -93,7 +96,7 @@ class FakeVault:
         document["current_version"] = number
         entry = {"created_time": now, "deletion_time": "", "destroyed": False}
         document["versions"][str(number)] = entry
-        self.values[path, number] = value
+        self.values[path, number] = {"password": value, **more}
         return number
 
     def current(self, path: str) -> int:

@@ -1,0 +1,183 @@
+"""The invariants that hold for every kind of secret: I1, I2, I3 and I7.
+
+They are judged from what the engine stores and from the writes that it gets, never from the plan.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+
+from bridge.model.labels import GOOD, ROLL, WOKEN
+from bridge.model.memory import Memory
+from bridge.model.reasons import State
+from bridge.model.timestamps import moment
+from tests.model.bench import Bench
+from tests.support.fakes import Json
+from tests.support.fakes.cluster import ended
+from tests.support.fakes.store import replicas_of, secrets_of
+
+
+@dataclass(frozen=True)
+class Update:
+    """An update that the bridge sent, with the ids of the tasks that had ended before it."""
+
+    at: float
+    template: Json
+    history: frozenset[str]
+
+
+class Promises(Bench):
+    """A bridge whose writes to the swarm are judged.
+
+    Attributes:
+        in_flight: The updates that have neither converged nor failed, by service id.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.in_flight: dict[str, Update] = {}
+        self.swarm.seen_update = self.verdicts.kept(self.an_update_is_sent)
+        self.swarm.seen_removal = self.verdicts.kept(self.a_version_is_removed)
+
+    def tick(self) -> None:
+        super().tick()
+        self._follow_updates()
+
+    def a_version_is_removed(self, secret_id: str) -> None:
+        """I1."""
+        for raw in self.swarm.services():
+            assert secret_id not in ids(raw["Spec"]) | ids(raw.get("PreviousSpec")), raw
+        for task in self.swarm.tasks():
+            assert ended(task) or secret_id not in held_by(task), task
+        assert secret_id not in self.rollback_targets(deferred=True)
+
+    def rollback_targets(self, *, deferred: bool = False) -> set[str]:
+        """Return the ids of the Docker secrets that open records would put back.
+
+        Args:
+            deferred: Whether records count of services that got an unproven version at 0 replicas.
+        """
+        found: set[str] = set()
+        services = self.swarm.services()
+        for secret in self.swarm.secrets():
+            labels = secret["Spec"]["Labels"]
+            for raw in services:
+                record = json.loads(labels.get(ROLL + raw["ID"], "{}"))
+                unproven = GOOD not in labels and secret["ID"] in ids(raw["Spec"])
+                if not record.get("done") or (deferred and unproven):
+                    found |= {ref["SecretID"] for ref in record.get("before", ())}
+        return found
+
+    def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
+        """I2, and I3: never for nothing; one label may change alone, to wake a hung updater.
+
+        Its node may be back by then: that lets the engine pause the update for the task it lost.
+        """
+        assert frame(before) == frame(after)
+        if before["TaskTemplate"] == after["TaskTemplate"]:
+            assert before["Labels"].get(WOKEN) != after["Labels"].get(WOKEN)
+            status = self.swarm.service(service_id).get("UpdateStatus") or {}
+            assert self.nodes_down() or status.get("State") == "paused"
+            return
+        known = self.look().mirror_by_id
+        assert len({known[i].secret for i in ids(after)}) == len(ids(after)), after
+        old, new = ([r["File"] for r in secrets_of(s["TaskTemplate"])] for s in (before, after))
+        assert [file for file in old if file in new] == [file for file in new if file in old]
+        if self.alone:
+            self.not_too_many_are_in_flight(service_id, ids(before), ids(after))
+        self.a_service_is_moved(service_id, ids(before), ids(after))
+        history = frozenset(task["ID"] for task in self.swarm.tasks([service_id]) if ended(task))
+        self.in_flight.pop(service_id, None)
+        if ids(after) - ids(before):
+            self.in_flight[service_id] = Update(self.clock(), after["TaskTemplate"], history)
+
+    def a_service_is_moved(
+        self, service_id: str, before: frozenset[str], after: frozenset[str]
+    ) -> None:
+        """Judge a change of references before it is carried out."""
+
+    def not_too_many_are_in_flight(
+        self, service_id: str, before: frozenset[str], after: frozenset[str]
+    ) -> None:
+        """I7. A service that lacks tasks is rolled back without waiting for a place."""
+        self._follow_updates()
+        known, raw = self.look().mirror_by_id, self.swarm.service(service_id)
+        left = {known[i].secret: known[i].order for i in before - after}
+        back = any(known[i].order < left.get(known[i].secret, ()) for i in after - before)
+        if after - before and not (back and len(self.up_to_date(raw)) < replicas_of(raw)):
+            others = self.in_flight.keys() - {service_id}
+            assert len(others) < self.desired.rollout.max_in_flight, (service_id, others)
+
+    def _follow_updates(self) -> None:
+        if self.in_flight:
+            services = {raw["ID"]: raw for raw in self.swarm.services()}
+            self.in_flight = {
+                key: update
+                for key, update in self.in_flight.items()
+                if key in services and self._goes_on(update, services[key])
+            }
+
+    def _goes_on(self, update: Update, raw: Json) -> bool:
+        """Tell whether an update is neither replaced, nor failed, nor through its Monitor."""
+        now, spec = self.clock(), raw["Spec"]
+        tasks = (t for t in self.swarm.tasks([raw["ID"]]) if t["ID"] not in update.history)
+        if (
+            spec["TaskTemplate"] != update.template
+            or now >= update.at + self.desired.rollout.timeout
+            or (raw.get("UpdateStatus") or {}).get("State") == "paused"
+            or any("Err" in task["Status"] for task in tasks if task["Spec"] == update.template)
+        ):
+            return False
+        monitor = spec["UpdateConfig"]["Monitor"] / 1e9
+        ages = [now - moment(task["UpdatedAt"]) for task in self.up_to_date(raw)]
+        return sum(age >= monitor for age in ages) < replicas_of(raw)
+
+    def up_to_date(self, raw: Json) -> list[Json]:
+        """Return the tasks of a service that run with the secrets of its spec."""
+        return [task for task in self.running(raw["ID"]) if held_by(task) == ids(raw["Spec"])]
+
+    def running(self, service_id: str) -> list[Json]:
+        """Return the tasks of a service that run, and shall, on nodes that are up."""
+        down = self.nodes_down()
+        return [
+            task
+            for task in self.swarm.tasks([service_id])
+            if task["Status"]["State"] == task["DesiredState"] == "running"
+            and task.get("NodeID") not in down
+        ]
+
+    def nodes_down(self) -> set[str]:
+        """Return the ids of the nodes that are down."""
+        return {node["ID"] for node in self.swarm.nodes() if node["Status"]["State"] == "down"}
+
+    def is_reported_synced(self, name: str) -> bool:
+        """Tell what the bridge claims of a secret; a claim is checked, and excuses nothing."""
+        assert self.plan
+        return any(c.name == name and c.state == State.SYNCED for c in self.plan.conditions)
+
+    def idle_cycles_write_nothing(self, seconds: int) -> None:
+        """I5: with and without what a process remembers."""
+        writes = len(self.swarm.writes)
+        for memory in (self.memory, Memory()):
+            self.memory = memory
+            self.seconds_pass(seconds)
+        assert self.swarm.writes[writes:] == []
+
+
+def ids(spec: Json | None) -> frozenset[str]:
+    """Return the ids of the secrets that a service's spec refers to."""
+    return frozenset(ref["SecretID"] for ref in (secrets_of(spec["TaskTemplate"]) if spec else ()))
+
+
+def held_by(task: Json) -> frozenset[str]:
+    """Return the ids of the secrets that a task refers to."""
+    return frozenset(ref["SecretID"] for ref in secrets_of(task["Spec"]))
+
+
+def frame(spec: Json) -> Json:
+    """Return all of a spec that is never ours to change."""
+    template = spec["TaskTemplate"]
+    container = {**template["ContainerSpec"], "Secrets": None}
+    labels = {**spec["Labels"], WOKEN: None}
+    return {**spec, "Labels": labels, "TaskTemplate": {**template, "ContainerSpec": container}}
