@@ -46,7 +46,7 @@ _Write = Callable[[], object]
 
 _NOT_SURE = "the leader's lease could not be renewed, so another bridge may lead"
 _NOT_OURS = "it is gone, or its lease is not ours to touch"
-_NOT_MARKED = "it is not marked to be ended"
+_NOT_MARKED = "it is not marked for revocation"
 _USED = "something uses it again"
 
 
@@ -237,7 +237,7 @@ class Custodian:
         if origin is None or leased is None or not self._is_ours(origin, leased):
             return _NOT_OURS
         if leased.over:
-            return "it is being ended"
+            return "it is being revoked"
         if action.step == Tend.RENEW_LEASE:
             return partial(self._vault.leases.renew, leased.lease)
         return partial(self._vault.leases.renew_token, leased.accessor)

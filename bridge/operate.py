@@ -107,7 +107,7 @@ class Operator:
         before = view.pauses.get(name)
         if before and before.at and not why:
             paused = encode.line(before.text)
-            return f"{name or 'Everything'} is already {paused}; `{ending}` ends that."
+            return f"{name or 'Everything'} is already {paused}; `{ending}` lifts the pause."
         pause = Pause(timestamp(self._clock()), _reason(shortened(why, MAX_REASON)), self._by)
         self._write({pause_label(name): pause.write()}, [resumed_label(name)])
         cut = f" The reason was cut to {MAX_REASON:,} characters." if len(why) > MAX_REASON else ""
@@ -173,7 +173,8 @@ class Operator:
             raise WishRefused(f"version {to} of {name} is not mirrored; there are: {there}")
         if any(m.identity.version == to and m.leased and m.leased.over for m in own):
             raise WishRefused(
-                f"{Reason.CREDENTIAL_ENDED}: the credential of generation {to} of {name} has ended",
+                f"{Reason.CREDENTIAL_ENDED}:"
+                f" the credential of generation {to} of {name} is no longer valid",
                 hint=f"`vault-bridge rotate {name}` makes a new credential",
             )
         wish = self._wish(Do.ROLLBACK, why, to=to, secret=secret)
@@ -194,7 +195,7 @@ class Operator:
             rolled_back = any(lifted(mirror, Do.RESUME) for mirror in own)
             raise WishRefused(
                 f"no version of {name} is set aside for having failed",
-                hint=f"`vault-bridge resume {name}` ends the rollback" if rolled_back else "",
+                hint=f"`vault-bridge resume {name}` undoes the rollback" if rolled_back else "",
             )
         return self._give(name, self._wish(Do.RETRY, why), own, view, said)
 
@@ -224,17 +225,17 @@ class Operator:
         pause = pause_of(view.pauses, name)
         if first and pause:
             paused = encode.line(pause.text)
-            message = f"{name} is {paused}: nothing would replace the credential that is ended"
+            message = f"{name} is {paused}: nothing would replace the revoked credential"
             raise WishRefused(message, hint=f"run `{way_to_resume(name, view.pauses)}` first")
         newest = own[0].identity.version if own else 0
         wish = self._wish(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
-        former = "; the present ones are ended first" if first and newest else ""
+        former = "; the current credentials are revoked first" if first and newest else ""
         said = f"A new generation of {name} will be created{former}."
         opening = opening_of(self._desired.rollout.windows, self._clock())
         if opening is not None and not first:
             said += (
-                f" It waits for a window until {timestamp(opening)} (rollout.windows), or until the"
-                " one in use ends; `--revoke-first` does not wait."
+                f" It waits for a window until {timestamp(opening)} (rollout.windows),"
+                " or until the credential in use expires; `--revoke-first` does not wait."
             )
         return self._give(name, wish, own, view, said)
 

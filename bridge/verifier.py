@@ -91,7 +91,7 @@ class Verifier:
         now = self._clock()
         if course.attempt and now >= course.ends:
             course.attempt.give_up()
-            self._end(verification, course.attempt, "it did not end in time")
+            self._end(verification, course.attempt, "it timed out")
         running = sum(other.attempt is not None for other in self._courses.values())
         if course.attempt or course.found.passed or now < course.due or running >= MOST:
             return

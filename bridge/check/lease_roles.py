@@ -32,7 +32,7 @@ def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
         yield Finding(Level.ERROR, "vault", message, Exit.HELD)
     elif settings.custody is None and own and not own.get("period"):
         message = (
-            "without `vault.custody` each credential hangs on a login of its own, which ends with"
+            "without `vault.custody` each credential depends on its own login, which expires with"
             f" its lease of {span(float(own.get('ttl') or 0))}: set `token_period` on the role, or"
             " better `vault.custody.token_role`"
         )
@@ -73,9 +73,11 @@ def token_role_faults(role: Mapping[str, Any] | None) -> list[str]:
         return ["there is no such token role"]
     faults = []
     if not role.get("orphan"):
-        faults.append("its tokens are no orphans, so each credential ends with the bridge's login")
+        faults.append(
+            "its tokens are not orphans, so each credential expires with the bridge's login"
+        )
     if not role.get("renewable", True):
-        faults.append("its tokens are not renewable, so each credential ends after minutes")
+        faults.append("its tokens are not renewable, so each credential expires after minutes")
     if role.get("token_type") not in ("service", "default-service"):
         faults.append("its tokens need not be service tokens, and others have no accessor")
     if not role.get("allowed_policies"):

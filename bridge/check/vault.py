@@ -167,5 +167,7 @@ def _check_credential(vault: Vault, now: float) -> Iterator[Finding]:
     except VaultError:
         return  # reported above
     if ends is not None and ends - now < CREDENTIAL_SOON:
-        message = f"the bridge's secret id ends at {timestamp(ends)}: put a fresh one into its file"
+        message = (
+            f"the bridge's secret id expires at {timestamp(ends)}: put a fresh one into its file"
+        )
         yield Finding(Level.WARNING, "vault", message)

@@ -237,7 +237,7 @@ def _of_one(lines: list[Line], found: Configuration | None) -> list[Line]:
     if len(there) > 1:
         raise NoEvidence(
             f"these are records of several instances ({', '.join(there)})",
-            hint="name the configuration of the one that is meant: `-c FILE`",
+            hint="name the configuration of the instance you mean: `-c FILE`",
         )
     return lines
 

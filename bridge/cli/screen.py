@@ -154,7 +154,7 @@ class Screen:
     def _now(self) -> Text:
         width, height = self._console.size
         self._follow_width(width)
-        only = "Ending after the request in hand" if self.is_ending() else self._waits
+        only = "Exiting after the current request" if self.is_ending() else self._waits
         if only and (self.is_ending() or not self.seen.rolls):
             lines = Text(f"… {only}", style="dim")
         else:

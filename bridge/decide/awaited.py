@@ -85,7 +85,7 @@ def next_held_by(name: str, swarm: SwarmView, plan: Plan) -> str:
     """Return why no new credential of a secret is made yet; empty if nothing holds it."""
     pause = pause_of(swarm.pauses, name)
     if pause:
-        return f"{pause.text}; `{way_to_resume(name, swarm.pauses)}` ends that"
+        return f"{pause.text}; `{way_to_resume(name, swarm.pauses)}` lifts the pause"
     holds = (h for h in plan.holds if h.secret == name and h.reason in HOLDS_ROTATION)
     return next((hold.message for hold in holds if not hold.service), "")
 
@@ -114,7 +114,7 @@ def unended(own: Iterable[Mirror], swarm: SwarmView) -> Awaited | None:
         return _one("a generation that is good") if leases else None
     alive = [mirror for mirror, lease in leases if not lease.ended and mirror.id != last.id]
     versions = ", ".join(f"v{mirror.identity.version}" for mirror in reversed(alive))
-    return _one(f"the end of the former credential ({versions})") if alive else None
+    return _one(f"the revocation of the former credential ({versions})") if alive else None
 
 
 def _settled(valid: Iterable[Mirror], swarm: SwarmView) -> Mirror | None:

@@ -242,7 +242,7 @@ class Auditor:
         if not seq:
             why = "it is another file than before, or its records were removed"
         if waited:
-            why = "the rest waited for its disk when the bridge ended, and is in the log alone"
+            why = "the rest waited for its disk when the bridge exited, and is in the log alone"
         self._log.error(
             Event.AUDIT_GAP,
             message=f"the audit file ends with record {seq}, and this bridge has written"

@@ -188,7 +188,7 @@ def verify(
     for place, record in beside:
         found.notes.append(
             f"{place}: record {record['seq']} is beside the chain: the bridge on"
-            f" {record.get('bridge', '?')} ended before it told the swarm of it, and another one"
+            f" {record.get('bridge', '?')} exited before it told the swarm of it, and another one"
             " went on; nothing vouches for it"
         )
     _compare(chain, head, found)

@@ -117,7 +117,9 @@ CONFIGS = Right(
     "GET", "/configs", "find its own state and the leader's lease, and no other", _OWN_CONFIGS
 )
 CREATE_CONFIG = Right("POST", "/configs/create", "make its state and the leader's lease")
-LABEL_CONFIG = Right("POST", "/configs/{id}/update", "lead, and keep wishes and verdicts", _INDEX)
+LABEL_CONFIG = Right(
+    "POST", "/configs/{id}/update", "lead, and store requests and refusals", _INDEX
+)
 EVENTS = Right(
     "GET", "/events", "act at once on what happens in the swarm", _filters(event_filters())
 )

@@ -170,7 +170,7 @@ class Source(ABC):
     def vanished(self, docker_name: str, leased: Leased | None) -> str:
         """Return what happened where a credential is over that the bridge did not end."""
         del leased
-        return f"the lease of {docker_name} was ended in Vault, or expired"
+        return f"the lease of {docker_name} was revoked in Vault, or expired"
 
     @property
     def ui_place(self) -> tuple[str, str]:

@@ -22,6 +22,8 @@ def first_end(conditions: Iterable[Condition], now: float) -> str:
     if not name:
         return ""
     when = (
-        f"ends in {largest_unit(at - now)}" if at > now else f"ended {largest_unit(now - at)} ago"
+        f"expires in {largest_unit(at - now)}"
+        if at > now
+        else f"expired {largest_unit(now - at)} ago"
     )
     return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."

@@ -42,7 +42,10 @@ def print_leader(
     end = ""
     if leased:
         nobody = "Otherwise nobody" if holder and holder.ended else "Nobody"
-        end = f" {nobody} renews the leases, so these credentials end: start `vault-bridge run`."
+        end = (
+            f" {nobody} renews the leases, so these credentials will expire:"
+            " start `vault-bridge run`."
+        )
     if not asked and not (holder and holder.leads(now)):
         end += " This is what the swarm shows; `status --vault` asks Vault itself."
     if holder is None:
@@ -50,9 +53,9 @@ def print_leader(
         return
     beat = f"last heartbeat {largest_unit(holder.age(now))} ago"
     if not holder.leads(now):
-        words = f"\nNo bridge is running: the one on {holder.host} was last seen at {holder.at}."
+        words = f"\nNo bridge is running: the bridge on {holder.host} was last seen at {holder.at}."
         if holder.ended:
-            words = f"\nNo bridge leads: the one on {holder.host} has ended ({beat})."
+            words = f"\nNo bridge leads: the bridge on {holder.host} has exited ({beat})."
             words += " Another one takes over, if one runs."
         console.print(Text(words + end, style="bold"))
     else:
@@ -80,7 +83,7 @@ def print_view(seen: Told | None, console: Console, now: float, *, command: str 
         return
     besides = f", and Vault was asked for {seen.asked} more" if seen.asked else ""
     words = (
-        f"What is shown of Vault is from the bridge running here, {largest_unit(now - seen.oldest)}"
+        f"Vault's state is from the bridge running here, {largest_unit(now - seen.oldest)}"
         f" old at most{besides}; `{command} --vault` asks Vault itself."
     )
     console.print(Text(words))
@@ -100,7 +103,7 @@ def print_credential(ends: float | None, console: Console, now: float) -> None:
     if ends is None:
         return
     words = (
-        f"The bridge's secret id for Vault ends at {timestamp(ends)},"
+        f"The bridge's secret id for Vault expires at {timestamp(ends)},"
         f" in {largest_unit(ends - now)}."
     )
     console.print(Text(words, style="bold" if ends - now < CREDENTIAL_SOON else ""))

@@ -40,7 +40,7 @@ def summary(forecast: Forecast) -> str:
     words = {
         "create": "to create",
         "roll": "to roll",
-        "end": "to end",
+        "end": "to revoke",
         "remove": "to remove",
         "under_way": "under way",
         "held": "held",

@@ -57,7 +57,9 @@ def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     place = f"auth/{vault.auth.mount}/role/{role or vault.policy}/secret-id/lookup"
     return (
         *rules,
-        Rule(place, ("update",), "let `vault-bridge status` show when the bridge's secret id ends"),
+        Rule(
+            place, ("update",), "let `vault-bridge status` show when the bridge's secret id expires"
+        ),
     )
 
 
@@ -83,10 +85,10 @@ def lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
         *create,
         Rule("auth/token/lookup-accessor", ("update",), "see whether a custody token is valid"),
         Rule("auth/token/renew-accessor", ("update",), "renew a custody token"),
-        Rule("auth/token/revoke-accessor", ("update",), "end a custody token"),
+        Rule("auth/token/revoke-accessor", ("update",), "revoke a custody token"),
         Rule("sys/leases/lookup", ("update",), "see whether a credential is valid"),
         Rule("sys/leases/renew", ("update",), "renew or shorten a lease"),
-        Rule("sys/leases/revoke", ("update",), "end a credential at once"),
+        Rule("sys/leases/revoke", ("update",), "revoke a credential at once"),
     )
 
 

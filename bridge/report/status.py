@@ -137,10 +137,7 @@ def _of_age_and_use(conditions: Iterable[Condition]) -> Iterator[str]:
     unused = [" ".join((c.name, *map(_version, c.unused))) for c in conditions if c.unused]
     if unused:
         found = few(unused, rest=" (`status --json` lists all as `unused`)")
-        yield (
-            "No task has these any more. What the newest version does not hold may be retired:"
-            f" {found}"
-        )
+        yield f"No task uses {found}. You can revoke the values that the newest version replaced."
 
 
 def _is_well(condition: Condition) -> bool:
@@ -229,10 +226,13 @@ def lease_words(condition: Condition, now: float) -> list[str]:
     """Return a line for each generation: its user, when it ends, and what happens next."""
     lines: list[str] = []
     for lease in condition.leases:
-        ending = "Vault rotates it" if lease.static else "lease ends"
+        ending = "Vault rotates it" if lease.static else "lease expires"
         ends = [
             f"{what} in {largest_unit(at - now)}"
-            for what, at in ((ending, lease.lease_ends), ("custody ends", lease.custody_ends))
+            for what, at in (
+                (ending, lease.lease_ends),
+                ("custody token expires", lease.custody_ends),
+            )
             if at is not None
         ]
         when = "" if lease.next_at is None else f" in {largest_unit(lease.next_at - now)}"

@@ -204,7 +204,7 @@ def _of_leases(name: str, world: World, instance: str, now: float) -> Iterator[t
             continue
         ending = mirror.leased is None or mirror.leased.over
         if not ending and lease.ends - now < lease.granted * IN_DANGER:
-            words = f"the lease of v{mirror.identity.version}, which tasks use, ends soon"
+            words = f"the lease of v{mirror.identity.version}, which tasks use, expires soon"
             yield Trouble(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_ENDING), words
 
 

@@ -58,7 +58,7 @@ class Attempt:
         except subprocess.TimeoutExpired:
             self.give_up()
             self._process.wait()
-            return f"the command did not end within {seconds:g} s"
+            return f"the command did not exit within {seconds:g} s"
         return f"the command exited with code {code}" if code else ""
 
     def _ask(self) -> str:

@@ -170,7 +170,7 @@ def test_a_health_check_that_fails_is_named(lab: Lab) -> None:
     lab.sync()
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.cli("sync", code=5)
-    assert "whose health check fails" in lab.status(code=5)["pw"]["message"]
+    assert "when its health check fails" in lab.status(code=5)["pw"]["message"]
 
 
 def test_tasks_that_die_while_they_bake(lab: Lab) -> None:

@@ -132,7 +132,7 @@ def test_sync_follows_the_bridge_that_leads(lab: Lab) -> None:
     assert re.search(r"leads \(last heartbeat \d+s ago\), and looks", lab.cli("status"))
     process.kill()
     shown = lab.cli("status")
-    assert re.search(r"No bridge leads: .* has ended \(last heartbeat \d+s ago\)", shown)
+    assert re.search(r"No bridge leads: .* has exited \(last heartbeat \d+s ago\)", shown)
     value = lab.rotate("db")
     assert '"stands_by"' not in lab.run("sync").stderr
     assert lab.swarm.read(lab.name("api"), "db") == [value]

@@ -294,11 +294,11 @@ def test_what_operators_may_ask_for(lab: Lab, make: Make) -> None:
     configuration = load(str(lab.config), {})
     with (
         closing(Swarm(configuration.settings.docker)) as swarm,
-        pytest.raises(NotFollowed, match="the end of the former credential"),
+        pytest.raises(NotFollowed, match="the revocation of the former credential"),
     ):
         follow(swarm, configuration.desired, name, 2.0, until=Until.ENDED)
     old = next(lease for lease in lab.status()["db"]["leases"] if lease["version"] == 3)
-    assert old["next"] == "its credential ends"
+    assert old["next"] == "its credential expires"
     assert lab.run("rollback", name, "--to", "3", code=3).stderr
 
 
@@ -359,7 +359,7 @@ def test_vault_may_be_away_for_more_than_half_a_lease_in_the_middle_of_a_roll(
         lab.vault.stop()
     gone = time.monotonic()
     bridge.wait_for("held", reason="VaultUnreachable")
-    first = f"No lease is renewed meanwhile: the first, of {lab.name('db')}, ends in "
+    first = f"No lease is renewed meanwhile: the first, of {lab.name('db')}, expires in "
     assert first in lab.cli("status", code=None)
     eventually(lambda: time.monotonic() > gone + 16)
     if how == "sealed":
@@ -377,7 +377,7 @@ def test_vault_may_be_away_for_more_than_half_a_lease_in_the_middle_of_a_roll(
         f"Recovered: {name} (VaultUnreachable) {bridge_name}",
         f"Rotated: {name} {bridge_name}",
     ]
-    assert first.removesuffix("ends in ") in repr(inbox.got)
+    assert first.removesuffix("expires in ") in repr(inbox.got)
     leased.note_canaries()
     assert not [canary for canary in lab.canaries if canary in repr(inbox.got)]
 
@@ -480,7 +480,7 @@ def test_check_says_what_keeps_leases_from_living(lab: Lab, make: Make) -> None:
     role = f"auth/token/roles/{leased.token_role}"
     vault.put(role, orphan=False, token_type="default-batch")
     said = " ".join(lab.cli("check", code=3).split())
-    assert "its tokens are no orphans" in said
+    assert "its tokens are not orphans" in said
     assert "its tokens need not be service tokens" in said
     vault.call("DELETE", role)
     said = " ".join(lab.cli("check", code=3).split())

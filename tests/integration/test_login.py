@@ -315,6 +315,6 @@ def test_when_our_own_secret_id_ends_is_shown(lab: Lab, approle: tuple[str, Path
     file.write_text(lab.vault.make_secret_id(mount))
     lab.cli("sync")
     assert lab.json("status")["credential"]["ends"].endswith("Z")
-    assert "The bridge's secret id for Vault ends at" in lab.cli("status")
+    assert "The bridge's secret id for Vault expires at" in lab.cli("status")
     said = [finding["message"] for finding in lab.json("check")["findings"]]
     assert any("put a fresh one into its file" in message for message in said)

@@ -151,7 +151,7 @@ def test_there_is_a_way_on_from_a_good_version_that_works_no_more(action: str) -
     assert pair.plan
     condition = pair.plan.conditions[0]
     assert condition.state == State.DEGRADED
-    assert "`vault-bridge resume db` ends the rollback" in condition.message
+    assert "`vault-bridge resume db` undoes the rollback" in condition.message
     pair.comes("db", "newest")
     pair.comes("key", POISON)
     stays, blamed = pair.rests()

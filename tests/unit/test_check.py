@@ -93,8 +93,8 @@ def test_one_static_role_is_allowed_with_a_plain_warning() -> None:
     ("role", "words"),
     [
         (None, ["there is no such token role"]),
-        ({}, ["no orphans", "need not be service tokens", "allows no policy"]),
-        ({"renewable": False}, ["no orphans", "not renewable", "need not be", "allows no policy"]),
+        ({}, ["not orphans", "need not be service tokens", "allows no policy"]),
+        ({"renewable": False}, ["not orphans", "not renewable", "need not be", "allows no policy"]),
     ],
 )
 def test_a_token_role_must_make_tokens_that_a_lease_can_hang_on(

@@ -30,7 +30,7 @@ FINDINGS = [
         Level.WARNING,
         "api",
         "a roll that fails stays paused half-way, on both versions; with"
-        " `update_config: {failure_action: rollback}` Swarm goes back by itself",
+        " `update_config: {failure_action: rollback}` Swarm rolls back by itself",
     ),
     Finding(Level.NOTE, "docker", "the managers keep the key"),
 ]

@@ -109,7 +109,7 @@ def test_a_command_that_was_refused_is_none() -> None:
 def test_a_credential_that_has_ended_is_named_beside_the_command() -> None:
     """Services fail to log in, and a pause holds up what would help."""
     plan = plan_of(desired_of("api"), world_of(document(1), [OLD], SERVICES))
-    message = "paused, and the credential in use has ended"
+    message = "paused, and the credential in use is no longer valid"
     ended = replace(
         plan.conditions[0], state=State.HELD, reason=Reason.LEASE_ENDING, message=message
     )

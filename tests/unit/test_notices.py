@@ -157,7 +157,7 @@ def test_a_message_about_an_outage_names_the_lease_that_ends_first() -> None:
     watched.after(0, plan)
     watched.after(1, plan)
     (message,) = watched.after(61, plan)
-    assert "No lease is renewed meanwhile: the first, of soon, end" in message.body
+    assert "No lease is renewed meanwhile: the first, of soon, expire" in message.body
 
 
 def test_what_is_held_for_a_moment_is_not_told_and_so_not_recovered() -> None:

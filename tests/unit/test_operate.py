@@ -95,7 +95,10 @@ def test_the_way_back_to_what_may_not_work_is_no_silent_one() -> None:
     assert "no longer used since" in rollback("db", 1, "")
     assert "set aside for api, and is used there again: task: exit 3" in rollback("db", 2, "")
     assert "has failed on db_v3" in rollback("db", 3, "")
-    assert rollback("db", None, "") == "Services will go back to version 4 of db and stay there."
+    assert (
+        rollback("db", None, "")
+        == "Services will be rolled back to version 4 of db and stay there."
+    )
 
 
 def test_no_version_is_named_that_there_is_not() -> None:
@@ -111,7 +114,7 @@ def test_who_gives_the_wrong_command_is_told_the_right_one() -> None:
     assert "`vault-bridge retry db`" in failed.resume("db", "")
     assert failed.retry("db", "") == "What failed of db will be retried."
     rolled_back = _Scene(GOOD_ONE, ROLLED_BACK).operator
-    with pytest.raises(WishRefused, match="`vault-bridge resume db` ends the rollback"):
+    with pytest.raises(WishRefused, match="`vault-bridge resume db` undoes the rollback"):
         rolled_back.retry("db", "")
     assert rolled_back.resume("db", "") == "No longer set aside by an operator: db_v2."
     both = _Scene(GOOD_ONE, _failed(), ROLLED_BACK).operator
@@ -161,12 +164,12 @@ def test_the_end_of_one_pause_does_not_hide_that_all_are_paused() -> None:
 
 @pytest.mark.parametrize(("paused", "name"), [("", ""), ("db", ""), ("db", "db")])
 def test_a_rollback_goes_on_after_the_pause_that_held_it(paused: str, name: str) -> None:
-    """Only another `resume` ends it."""
+    """Only another `resume` undoes it."""
     scene = _Scene(GOOD_ONE, ROLLED_BACK)
     scene.operator.pause(paused, "a freeze")
     said = scene.operator.resume(name, "")
     command = f"vault-bridge resume {name}".rstrip()
-    assert f"db goes on. Still set aside: db_v2. Another `{command}` ends it." in said
+    assert f"db goes on. Still set aside: db_v2. Another `{command}` undoes it." in said
     view = scene.look()
     assert (view.pauses, view.wishes) == ({}, {})
     assert scene.operator.resume(name, "") == "No longer set aside by an operator: db_v2."
@@ -286,9 +289,9 @@ def test_no_service_goes_back_that_is_there() -> None:
     scene.deploys(2)
     said = scene.operator.rollback("db", 2, "")
     assert said.startswith("Services have version 2 of db already, and stay there. Another")
-    assert "will go back to version 1" in scene.operator.rollback("db", 1, "")
+    assert "will be rolled back to version 1" in scene.operator.rollback("db", 1, "")
     scene.deploys(3)
-    assert "will go back to version 2" in scene.operator.rollback("db", 2, "")
+    assert "will be rolled back to version 2" in scene.operator.rollback("db", 2, "")
 
 
 def test_what_failed_is_not_retried_where_a_corrected_version_is_newer() -> None:

@@ -148,7 +148,7 @@ def test_one_banner_tells_of_a_sealed_vault_and_no_row_repeats_it() -> None:
     view = seen(page_scenes.sealed())
     (banner,) = view.banners
     assert banner.tone == Tone.BAD
-    first = f"No lease is renewed meanwhile: the first, of ledger_db, ends in 22m, at {ENDS}."
+    first = f"No lease is renewed meanwhile: the first, of ledger_db, expires in 22m, at {ENDS}."
     assert banner.text == f"Vault is sealed. {first}"
     assert "`vault.address`" in banner.remedy
     assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Standing.WAITS, True)}
@@ -165,7 +165,7 @@ def test_what_concerns_the_bridge_itself_is_a_banner() -> None:
     found = {banner.title: banner.text for banner in seen(known).banners}
     assert "unknown key" in found["The new configuration is invalid"]
     assert "ask Dana" in found["Paused by an operator"]
-    assert "The bridge's own credential ends in 2d" in found
+    assert "The bridge's own credential expires in 2d" in found
     assert len(found) == 3
 
 

@@ -78,7 +78,7 @@ def test_an_outage_is_one_message_for_all_secrets() -> None:
     assert message.endswith(" and 7 more: Vault is sealed (VaultUnreachable)")
     assert sum("To do:" in line for line in shown) == 1
     (first,) = [line for line in shown if "No lease is renewed meanwhile" in line]
-    assert "the first, of ledger_db, ends in 22m, at 20" in first
+    assert "the first, of ledger_db, expires in 22m, at 20" in first
 
 
 def test_a_version_that_is_held_is_shown_beside_a_service_that_failed() -> None:
@@ -130,9 +130,10 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
     for name in "abcdefg":
         scene.kv(name, "api", current=4)
     assert lines(scene, 0)[-1] == (
-        "No task has these any more. What the newest version does not hold may be retired: a v2 v3,"
+        "No task uses a v2 v3,"
         " b v2 v3, c v2 v3,"
-        " d v2 v3, e v2 v3 and 2 more (`status --json` lists all as `unused`)"
+        " d v2 v3, e v2 v3 and 2 more (`status --json` lists all as `unused`)."
+        " You can revoke the values that the newest version replaced."
     )
 
 
@@ -143,12 +144,12 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
         (
             4.0,
             True,
-            "No bridge leads: the one on m1 has ended (last heartbeat 4s ago).",
+            "No bridge leads: the bridge on m1 has exited (last heartbeat 4s ago).",
             "Otherwise",
         ),
-        (400.0, False, "No bridge is running: the one on m1 was last seen at 20", "Z. Nobody"),
+        (400.0, False, "No bridge is running: the bridge on m1 was last seen at 20", "Z. Nobody"),
     ],
-    ids=["leads", "has ended", "long ago"],
+    ids=["leads", "has exited", "long ago"],
 )
 def test_which_bridge_leads(age: float, begin: str, nobody: str, *, ended: bool) -> None:
     """Where one has just ended, another one may take over, and then renews the leases."""

@@ -209,10 +209,10 @@ def test_the_end_of_a_former_credential_is_waited_for_by_name() -> None:
         LeaseCondition(
             version=version, lease_ends=None, custody_ends=None, hard_end=None, next=words
         )
-        for version, words in ((1, "it is being ended"), (2, "its lease is renewed"))
+        for version, words in ((1, "it is being revoked"), (2, "its lease is renewed"))
     )
     (condition,) = report.plan.conditions
     well = replace(condition, state=State.SYNCED, services=(), leases=leases)
     plan = replace(report.plan, rolling=True, conditions=(well,))
     now = follow(UnderWay(), replace(report, plan=plan), "default")
-    assert lines(now) == ["… db: former credential v1: it is being ended"]
+    assert lines(now) == ["… db: former credential v1: it is being revoked"]

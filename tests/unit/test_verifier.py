@@ -56,7 +56,7 @@ def test_a_url_has_to_answer_as_expected(address: str) -> None:
     [
         (f'test "$0" = api && echo {CANARY}', ""),
         (f"echo {CANARY} >&2; exit 3", "the command exited with code 3"),
-        ("sleep 60 & sleep 60", "the command did not end within 0.1 s"),
+        ("sleep 60 & sleep 60", "the command did not exit within 0.1 s"),
     ],
 )
 def test_a_command_has_to_exit_with_0(script: str, failure: str) -> None:
@@ -121,7 +121,7 @@ def test_what_hangs_is_given_up_and_no_more_than_some_run_at_once(tmp_path: Path
         known.now = 700.0  # by this clock they last too long
         found = known.after(*many, results=MOST)
         assert [each.passed for each in found] == [False] * MOST + [None]
-        assert "did not end in time" in found[0].message
+        assert "timed out" in found[0].message
         running = [thread for thread in threading.enumerate() if thread.name == f"verify s{MOST}"]
     for thread in running:
         thread.join(timeout=30)

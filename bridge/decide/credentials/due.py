@@ -74,7 +74,7 @@ def due_of(target: Target, found: Sequence[Generation], known: Situation) -> Due
     standby = standby_of(newest, known)
     if newest.hard_end is not None and not (standby and standby.futile):
         left = rules.rotate_before * (newest.hard_end - started)
-        its_end = f"it ends at {timestamp(newest.hard_end)}"
+        its_end = f"it expires at {timestamp(newest.hard_end)}"
         reasons.append((newest.hard_end - left, its_end))
         forced_at = forced_from(newest, known.rollout.timeout)
     if rules.rotate_every is not None:

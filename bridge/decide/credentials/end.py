@@ -161,7 +161,7 @@ def retire(found: Generation, absent: frozenset[str], rules: LeaseRules, known: 
     if mirror.identity.source.has_lease:
         chain = (mark, _ending(mirror, rules, why, absent))
     # What has no lease Vault does not end by itself: that is done after the grace.
-    return Need("it is being ended", decision=Decision(chains=(chain,), ending=True))
+    return Need("it is being revoked", decision=Decision(chains=(chain,), ending=True))
 
 
 _UNUSED = "nothing uses it any more"
@@ -199,7 +199,7 @@ def end_of(
         return clear_up(found, known.now, ends=not frozen)
     if not mirror.identity.source.has_lease:
         return _rotated(mirror, absent, rules, known, frozen=frozen)
-    why = _wanted_first(mirror, known.swarm) or "it is marked to be ended"
+    why = _wanted_first(mirror, known.swarm) or "it is marked for revocation"
     action = _ending(mirror, rules, why, absent)
     if _is_stuck(lease, known.now):
         return _stuck(mirror, lease, known.now)
@@ -209,7 +209,7 @@ def end_of(
         wake=(lease.ends + 0.5,),
         ending=lease.ends <= known.now + SOON,
     )
-    return Need("its credential ends", lease.ends, decision=decision)
+    return Need("its credential expires", lease.ends, decision=decision)
 
 
 def _rotated(
@@ -241,7 +241,7 @@ def _wanted_first(mirror: Mirror, swarm: SwarmView) -> str:
     if mirror.leased is None or mirror.leased.at_once != END_FIRST:
         return ""
     used = mirror.id in swarm.used_ids and not swarm.blind
-    return "an operator wants it ended at once" + (", and services still use it" if used else "")
+    return "an operator wants it revoked at once" + (", and services still use it" if used else "")
 
 
 def _is_stuck(lease: Life, now: float) -> bool:
@@ -259,12 +259,12 @@ def _stuck(mirror: Mirror, lease: Life, now: float) -> Need:
     """
     words = f" ({lease.failed})" if lease.failed else ""
     message = (
-        f"Vault cannot end the credential of {mirror.docker_name}{words}: it may still be valid."
-        " Vault tries again by itself for some 10 minutes; after that somebody must end it"
+        f"Vault cannot revoke the credential of {mirror.docker_name}{words}: it may still be valid."
+        " Vault tries again by itself for some 10 minutes; after that somebody must revoke it"
     )
     hold = Hold(secret=mirror.secret, reason=Reason.REVOCATION_FAILED, message=message)
     goes_on = not lease.failed and now < lease.ends + TRIED_AGAIN
-    return Need("Vault tries again to end it", decision=Decision(holds=(hold,), ending=goes_on))
+    return Need("Vault tries again to revoke it", decision=Decision(holds=(hold,), ending=goes_on))
 
 
 def clear_up(found: Generation, now: float, *, ends: bool) -> Need:
@@ -277,7 +277,7 @@ def clear_up(found: Generation, now: float, *, ends: bool) -> Need:
     foreign = found.custody is not None and found.custody.foreign
     action: TendGeneration | Annotate | None = None
     if found.lease_gone and found.custody and not foreign:
-        action = tending(mirror, Tend.RELEASE, Reason.RETIRING, "its lease has ended")
+        action = tending(mirror, Tend.RELEASE, Reason.RETIRING, "its lease is gone")
     elif found.lease_gone and (found.custody_gone or foreign):
         action = ended(mirror, now, _over(mirror))
     return Need(_GOES, decision=Decision(chains=one_by_one(action), ending=True))
@@ -285,7 +285,7 @@ def clear_up(found: Generation, now: float, *, ends: bool) -> Need:
 
 def _over(mirror: Mirror) -> str:
     if mirror.identity.source.has_lease:
-        return "its lease and its custody token have ended"
+        return "its lease and its custody token are gone"
     return "its static role was rotated"
 
 

@@ -196,10 +196,10 @@ def _urgent(found: Sequence[Generation], known: Situation) -> dict[str, str]:
     for generation in found:
         mirror, forced = generation.mirror, forced_from(generation, known.rollout.timeout)
         if generation.stage in (Stage.VANISHED, Stage.RETIRING, Stage.ENDED):
-            urgent[mirror.id] = f"the credential of {mirror.docker_name} has ended"
+            urgent[mirror.id] = f"the credential of {mirror.docker_name} is no longer valid"
         elif forced is not None and known.now >= forced and generation.hard_end is not None:
             when = timestamp(generation.hard_end)
-            urgent[mirror.id] = f"the credential of {mirror.docker_name} ends at {when}"
+            urgent[mirror.id] = f"the credential of {mirror.docker_name} expires at {when}"
     return urgent
 
 

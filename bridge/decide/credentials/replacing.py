@@ -181,7 +181,9 @@ def _paused(found: Sequence[Generation], due: Due, known: Situation, *, dead: bo
     replaces = f"`{way_to_resume(name, pauses)}` lets the bridge replace it"
     if dead or (due.forced_at is not None and due.forced_at <= known.now):  # 1
         ends = (
-            "the credential in use has ended" if dead else f"what is in use ends soon ({due.why})"
+            "the credential in use is no longer valid"
+            if dead
+            else f"the credential in use expires soon ({due.why})"
         )
         message = f"{pause.text}, and {ends}; {replaces}"
         return Hold(secret=name, reason=Reason.LEASE_ENDING, message=message)
@@ -232,7 +234,7 @@ def _waits_for_former(live: Sequence[Generation], known: Situation) -> Hold | No
     if not (newest.good and former):
         return None
     needed = needed_by(former, known.swarm)
-    message = f"a new generation waits for the end of {former[0].docker_name}"
+    message = f"a new generation waits for the revocation of {former[0].docker_name}"
     message += f" ({needed})" if needed else ""
     return Hold(secret=newest.secret, reason=Reason.RETIRING, message=message, waits=True)
 
@@ -250,7 +252,7 @@ def _after_failure(
     name, tries = newest.secret, newest.leased.tries if newest.leased else 1
     forced = forced_from(found, rollout.timeout)
     if found.live and forced is not None and found.hard_end is not None and forced <= now:
-        return Reason.FORCED_BY_EXPIRY, f"it ends at {timestamp(found.hard_end)}"
+        return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(found.hard_end)}"
     marks = [mark for mark in newest.asides.values() if mark.by != By.OPERATOR]
     if tries >= MOST_TRIES and not (alone or _must_go_on(marks, due, now)):
         message = (

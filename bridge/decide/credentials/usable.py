@@ -59,7 +59,8 @@ def with_kv_leases(target: Target, found: Sequence[Generation], known: Situation
         return replace(target, hold=Hold(secret=name, reason=Reason.FOREIGN_LEASE, message=message))
     if newest.stage == Stage.VANISHED:
         message = (
-            f"the lease of {mirror.docker_name} has ended: {target.secret.source} needs another"
+            f"the lease of {mirror.docker_name} is no longer valid:"
+            f" {target.secret.source} needs another"
         )
         return replace(
             target, hold=Hold(secret=name, reason=Reason.LEASE_VANISHED, message=message)
@@ -69,8 +70,9 @@ def with_kv_leases(target: Target, found: Sequence[Generation], known: Situation
     forced = forced_from(newest, known.rollout.timeout)
     if forced is not None and forced <= known.now and newest.hard_end is not None:
         message = (
-            f"the lease of {mirror.docker_name} ends at {timestamp(newest.hard_end)} whatever is"
-            f" done: {target.secret.source} needs another"
+            f"the lease of {mirror.docker_name} expires at"
+            f" {timestamp(newest.hard_end)} and cannot be renewed:"
+            f" {target.secret.source} needs another"
         )
         return replace(target, hold=Hold(secret=name, reason=Reason.LEASE_ENDING, message=message))
     return target

@@ -8,7 +8,7 @@
 4. A template that somebody else changed in the middle of the roll leaves nobody to blame.
 5. Swarm's own rollback leaves no PreviousSpec. One that an operator ordered leaves it, so that
    tells them apart: an operator's rollback is an instruction, and blames nobody.
-6. The engine stops or rolls back an update for a task that ended with its node, which went down,
+6. The engine stops or rolls back an update for a task that was lost with its node, which went down,
    was drained, removed or restarted: that says nothing, and the roll is started again.
 7. The engine stops or rolls back an update for a task whose process could not be started: that says
    nothing either, and is noted as a blocked roll.
@@ -125,7 +125,7 @@ def judge_rollbacks(
     if not back:
         return state
     if ended_with_its_node(service, tasks, lost):  # case 6
-        text = "Swarm rolled {} back for a task that ended with its node"
+        text = "Swarm rolled {} back for a task that was lost with its node"
         return state.noted(*(_let_off(m, state, Reason.NODE_LOST, text) for _, m in back))
     moved = frozenset(mirror.id for _, mirror in back)
     unstarted = swarmed_back(tasks, moved)
@@ -382,9 +382,12 @@ def _failed_on_the_way_back(state: ServiceState, want: Want) -> ServiceState:
         return state
     if mark.by not in FAILURES:
         return state
-    text = f"it could not go back to {chosen.docker_name}: {mark.why}; it has {held.docker_name}"
+    text = (
+        f"it could not be rolled back to {chosen.docker_name}: {mark.why};"
+        f" it has {held.docker_name}"
+    )
     if held == want.target.before_rollback(service_id):
-        text += f" again, and `vault-bridge resume {want.name}` ends the rollback"
+        text += f" again, and `vault-bridge resume {want.name}` undoes the rollback"
     else:
         text += f"; {way_on(want.target, service_id)}"
     return state.reported(want, State.DEGRADED, Reason.ROLL_FAILED, text)

@@ -35,12 +35,12 @@ def wake_of(
 ) -> WakeUpdater | None:
     """Return the write that wakes a hung updater: once for each roll and set of dead nodes.
 
-    Where the engine has paused for a task that ended with its node, any write lets it go on.
+    Where the engine has paused for a task that was lost with its node, any write lets it go on.
     """
     tasks = tuple(tasks)
     if is_excused(service, tasks, watch.lost):
         places = [_culprit(service)]
-        why = f"its update was paused for a task that ended with its node; {progress.text}"
+        why = f"its update was paused for a task that was lost with its node; {progress.text}"
     else:
         places = sorted({task.node for task in tasks if task.ghost})
         why = (

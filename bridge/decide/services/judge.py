@@ -186,7 +186,7 @@ def _way_back(want: Want, held: Mirror, service: Service, known: Situation) -> s
     """
     if held.good or not fails_after_all(service, held, known.swarm, known.now):
         return ""
-    text = f"; {held.docker_name} is not good before that ends"
+    text = f"; {held.docker_name} is not good until the service recovers"
     older = (m for m in want.target.mirrors if m.order < held.order)
     if not any(not (m.asides or m.id in want.target.ended) for m in older):
         return text

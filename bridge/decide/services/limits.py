@@ -83,5 +83,5 @@ def approvals_over(target: Target, approvals: Mapping[str, Approval]) -> tuple[C
     if approval.covers(newest.identity) and not newest.good:
         return ()
     drop = {f"{APPROVED}{name}": approval.write()}
-    why = f"the approval of version {approval.version} of {name} has ended"
+    why = f"the approval of version {approval.version} of {name} no longer applies"
     return one_by_one(NoteState(name, {}, drop, Reason.SUPERSEDED, why))

@@ -150,7 +150,7 @@ class Progress:
         words = f"{len(self.good)} of {self.desired} {are} on it"
         if not self.others:
             return words
-        still = "still ending" if len(self.good) >= self.desired else "still on another version"
+        still = "still stopping" if len(self.good) >= self.desired else "still on another version"
         return f"{words}, {self.others} {still}"
 
     @property

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from bridge.model.service import Task
 
-NO_ERROR = "no error, but it ended with exit code 0, as one does whose health check fails"
+NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
 """What is reported instead: the engine stops a container whose health check fails.
 
 If its process ends with exit code 0 then, its task is ``complete`` (seen on 20.10.24).

@@ -161,7 +161,7 @@ def _roll(state: ServiceState, known: Situation) -> tuple[ServiceState, Chain]:
     ]
     for want in state.ready:
         to = want.swap.to_name if want.swap else ""
-        verb = "goes back" if want.back else "is being rolled"
+        verb = "is being rolled back" if want.back else "is being rolled"
         state = state.reported(want, State.ROLLING, reason, f"{verb} to {to}")
     return state, (*records, action)
 

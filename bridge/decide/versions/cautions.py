@@ -48,7 +48,7 @@ def way_back(name: str, wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> 
         return (
             f"Services have {what} already, and stay there. Another `rollback` goes further back."
         )
-    return f"Services will go back to {what} and stay there."
+    return f"Services will be rolled back to {what} and stay there."
 
 
 def what_is_retried(name: str, own: Sequence[Mirror], swarm: SwarmView) -> str:
@@ -73,7 +73,7 @@ def _of_nodes_that_are_down(name: str, own: Sequence[Mirror], swarm: SwarmView) 
         yield (
             "Tasks on a node that is down still have one of its credentials, which stays valid for"
             " `lease.overlap_max` at most, or until the node is back or removed."
-            f" `vault-bridge rotate {name} --revoke-first` ends it now."
+            f" `vault-bridge rotate {name} --revoke-first` revokes it now."
         )
 
 

@@ -107,7 +107,7 @@ def _is_news(mirror: Mirror, in_use: Collection[Identity | None]) -> bool:
 
 def _unused(mirror: Mirror, now: float) -> Annotate:
     put, drop = {UNUSED: timestamp(now)}, frozenset[str]()
-    why = "no service and no task has it any more: what the newest one does not hold may be retired"
+    why = "no service or task uses it: you can revoke the values that the newest version replaced"
     if mirror.unused:
         put, drop, why = {}, frozenset({UNUSED}), "its value is in use again, or may be"
     reason = Reason.NO_LONGER_USED if put else Reason.SUPERSEDED

@@ -22,11 +22,11 @@ def needed_by(own: Collection[Mirror], swarm: SwarmView) -> str:
         return f"services refer to it: {_listed(refer)}"
     still = _with_tasks(ids, swarm)
     if still:  # 2
-        return f"tasks have it that have not ended yet, of {_listed(still)}"
+        return f"it is used by unfinished tasks of {_listed(still)}"
     before = [s.name for s in swarm.services if s.previous and ids & s.previous]
     if before:  # 3
         restored = f"`docker service rollback` of {_listed(before)} would restore it"
-        return f"{restored}; the next update of the service ends that"
+        return f"{restored}; the next update of the service releases it"
     return ""
 
 

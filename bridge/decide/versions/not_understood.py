@@ -25,7 +25,7 @@ def not_understood(swarm: SwarmView) -> list[Hold]:
     shown += f" and {more} more" if more > 0 else ""
     message = f"the engine's answer is not understood: {shown}"
     if swarm.blind:
-        message += "; nothing is removed and no lease is ended while that is so"
+        message += "; nothing is removed and no lease is revoked meanwhile"
     return [Hold(secret="", reason=Reason.NOT_UNDERSTOOD, message=message)]
 
 

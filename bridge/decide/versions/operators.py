@@ -167,7 +167,10 @@ def _rollback(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, .
         )
     source = target.secret.source
     if source.is_destroyed(known.vault.paths.get(source), to.identity):
-        return f"version {to.identity.version} is destroyed in Vault, so its credential has ended"
+        return (
+            f"version {to.identity.version} is destroyed in Vault,"
+            " so its credential counts as revoked"
+        )
     why = "an operator rolled back" + (f": {wish.why}" if wish.why else "")
     notes = [
         _mark(mirror, why, wish, known.now)
@@ -244,7 +247,9 @@ def _ends_early(mirror: Mirror, wish: Wish) -> Annotate | None:
     if leased.at_once in (how, END_FIRST) and (leased.retiring or not wish.first):
         return None  # it is noted
     put = {AT_ONCE: how, END_ASKED: wish.write()} | ({RETIRING: wish.at} if wish.first else {})
-    why = "an operator wants it ended " + ("before services leave it" if wish.first else "at once")
+    why = "an operator wants it revoked " + (
+        "before services leave it" if wish.first else "at once"
+    )
     why += f": {wish.why}" if wish.why else ""
     return Annotate.on(mirror, reason=Reason.RETIRING, why=why, put=put)
 

@@ -53,7 +53,7 @@ def age_of(target: Target, world: World, now: float) -> Age | None:
 
 def _remedy(target: Target, used: Identity) -> str:
     if target.vault_version is not None and target.vault_version > used.version:
-        return f"it ends as soon as every task has v{target.vault_version}"
+        return f"this clears as soon as every task has v{target.vault_version}"
     if target.secret.leased:
         return f"`vault-bridge rotate {target.secret.name}` makes another credential"
     return "write a new version in Vault"

@@ -73,7 +73,9 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             continue
         why = f"unused, and {retain.versions} newer versions are kept"
         if mirror.id in destroyed:
-            over = "its credential has ended" if mirror.leased else "it is destroyed in Vault"
+            over = (
+                "its credential is no longer valid" if mirror.leased else "it is destroyed in Vault"
+            )
             why = f"unused, and {over}"
         removals.append(_removal(target, mirror, why))
     return Pruning(tuple(removals), tuple(wake))

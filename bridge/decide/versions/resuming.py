@@ -69,7 +69,9 @@ def _set_aside(own: Iterable[Mirror]) -> str:
 def _of_pauses(name: str, swarm: SwarmView) -> str:
     """Return whether rolls continue: the pause of all secrets has no end for a single one."""
     if name and "" in swarm.pauses:
-        return f"All secrets are still {swarm.pauses[''].text}; `vault-bridge resume` ends that."
+        return (
+            f"All secrets are still {swarm.pauses[''].text}; `vault-bridge resume` lifts the pause."
+        )
     return f"The rolls of {name or 'all secrets'} continue."
 
 
@@ -84,4 +86,4 @@ def _of_rollbacks(name: str, back: Sequence[str], aside: str) -> tuple[str, ...]
         return ()
     stays = f" Still set aside: {aside}." if aside else ""
     command = f"vault-bridge resume {name}".rstrip()
-    return (f"The rollback of {', '.join(back)} goes on.{stays} Another `{command}` ends it.",)
+    return (f"The rollback of {', '.join(back)} goes on.{stays} Another `{command}` undoes it.",)

@@ -139,8 +139,8 @@ _SHOWN_ONCE = VAULT_AWAY | {Reason.PAUSED}
 def _credential(ends: float | None, now: float) -> Iterator[Banner]:
     """Yield a warning if the bridge's own credential for Vault, which nothing renews, ends soon."""
     if ends is not None and ends - now < CREDENTIAL_SOON:
-        title = f"The bridge's own credential ends {until(ends - now)}"
-        text = f"Its secret id for Vault ends at {exact(ends)}."
+        title = f"The bridge's own credential expires {until(ends - now)}"
+        text = f"Its secret id for Vault expires at {exact(ends)}."
         yield Banner(Tone.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 

@@ -175,7 +175,7 @@ def _not_unwrapped(auth: AppRole, error: Answer) -> LoginRefused:
     if "wrapping token is not valid" not in error.text:
         return LoginRefused(f"Vault does not unwrap {auth.secret_id_file} ({error.text})")
     return LoginRefused(
-        f"the wrapped secret id in {auth.secret_id_file} was opened before, or has ended",
+        f"the wrapped secret id in {auth.secret_id_file} was opened before, or has expired",
         hint="a wrapped one serves a single start of the bridge; if this is the first, somebody"
         " else has it: revoke it, and make a fresh one",
     )

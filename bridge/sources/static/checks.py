@@ -21,7 +21,7 @@ def check_static(source: StaticRoles, seen: StaticDocument, desired: Desired) ->
         yield from _check_imported(source, seen, where)
         if len(source.roles) == 1:
             message = (
-                f"{source.roles[0]} is alone, so its old password ends as its new one is made: new"
+                f"{source.roles[0]} is alone, so each rotation invalidates the password in use: new"
                 " logins fail until each task is replaced; name a second static role"
             )
             yield Finding(Level.WARNING, where, message)
@@ -35,7 +35,7 @@ def check_static(source: StaticRoles, seen: StaticDocument, desired: Desired) ->
                 message = (
                     f"Vault rotates {name} each {span(role.period)} by itself, before"
                     f" lease.rotate_every ({span(rules.rotate_every or 0)}): the password in use"
-                    " would end in between; set its `rotation_period` much higher"
+                    " would change in between; set its `rotation_period` much higher"
                 )
             elif left < 2 * timeout + OUTAGE:
                 message = (

@@ -142,7 +142,7 @@ class StaticRoles(Source):
     @property
     def not_remade(self) -> str:
         """Why no generation is ever recreated."""
-        return "a password belongs to one generation, whose end rotates its static role"
+        return "a password belongs to one generation, and revoking it rotates its static role"
 
     def vanished(self, docker_name: str, leased: Leased | None) -> str:
         """Return what happened if a password has ended that the bridge did not end."""

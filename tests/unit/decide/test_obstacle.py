@@ -22,7 +22,7 @@ NOTHING = Plan(chains=(), holds=(), conditions=())
     ("service", "runs", "words"),
     [
         (service_of("api", "db_v1"), True, "services refer to it: api"),
-        (IDLE, True, "tasks have it that have not ended yet, of api"),
+        (IDLE, True, "it is used by unfinished tasks of api"),
         (replace(IDLE, previous=frozenset({"id-db_v1"})), False, "rollback` of api would restore"),
         (IDLE, False, ""),
     ],

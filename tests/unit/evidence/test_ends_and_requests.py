@@ -100,7 +100,7 @@ def test_a_password_that_an_operator_wants_ended_first_names_him_and_who_still_h
     (rotated,) = actions_of(planned(seen, configured(grace=9.0)), TendGeneration)
     record = _record(rotated, seen)
     assert (record["act"], record["asked_by"]) == ("static_role_rotated", OPERATOR)
-    assert record["message"] == "an operator wants it ended at once, and services still use it"
+    assert record["message"] == "an operator wants it revoked at once, and services still use it"
     assert record["tasks"] == [{"service": "api", "node": "", "version": 1, "tasks": 1}]
 
 

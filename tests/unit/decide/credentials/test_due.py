@@ -46,6 +46,6 @@ def test_who_asks_for_a_third_generation_learns_what_has_the_first() -> None:
     assert not actions_of(held, MintGeneration)
     (hold,) = held.holds
     assert (hold.reason, hold.waits) == (Reason.RETIRING, True)
-    assert "the end of db_v1 (tasks have it that have not ended yet, of api)" in hold.message
+    assert "the revocation of db_v1 (it is used by unfinished tasks of api)" in hold.message
     assert held.conditions[0].state == State.ROLLING
     assert not _asked(lost=False, asked=False).holds

@@ -81,10 +81,15 @@ def test_services_move_to_a_version_whose_lease_is_alive() -> None:
 @pytest.mark.parametrize(
     ("view", "memory", "reason", "words"),
     [
-        (GONE, SEEN_GONE_BEFORE, Reason.LEASE_VANISHED, "the lease of db_v2 has ended"),
+        (GONE, SEEN_GONE_BEFORE, Reason.LEASE_VANISHED, "the lease of db_v2 is no longer valid"),
         (GONE, Memory(), Reason.LOOKING_AGAIN, "the bridge looks again to be sure"),
-        (seen(life(left=-1.0)), Memory(), Reason.LEASE_VANISHED, "the lease of db_v2 has ended"),
-        (seen(life(failed="no user")), Memory(), Reason.LEASE_VANISHED, "has ended"),
+        (
+            seen(life(left=-1.0)),
+            Memory(),
+            Reason.LEASE_VANISHED,
+            "the lease of db_v2 is no longer valid",
+        ),
+        (seen(life(failed="no user")), Memory(), Reason.LEASE_VANISHED, "no longer valid"),
         (seen(FOREIGN), Memory(), Reason.FOREIGN_LEASE, "not ours to touch"),
         (seen(token=custody(foreign=True)), Memory(), Reason.FOREIGN_LEASE, "not ours to touch"),
     ],

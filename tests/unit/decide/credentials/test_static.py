@@ -246,7 +246,7 @@ def test_a_password_is_made_anew_by_its_role_and_not_by_resync() -> None:
     (note,) = actions_of(planned(seen), NoteState)
     refused = Wish.read(note.put["vault-bridge.wish.db"])
     assert refused is not None
-    assert "whose end rotates its static role" in refused.refused
+    assert "and revoking it rotates its static role" in refused.refused
 
 
 @pytest.mark.parametrize("retiring", ["", timestamp(NOW - 31)], ids=["forgotten", "marked"])

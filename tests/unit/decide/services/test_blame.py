@@ -591,7 +591,9 @@ def test_a_service_that_fails_on_what_an_operator_chose_is_reported_for_that() -
     plan = plan_of(desired_of("api", "web"), world_of(document(3), secrets, services))
     (condition,) = plan.conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
-    assert condition.message.startswith("api: it could not go back to db_v2: died; it has db_v1;")
+    assert condition.message.startswith(
+        "api: it could not be rolled back to db_v2: died; it has db_v1;"
+    )
     assert "`vault-bridge resume db` lets it have db_v3 again" in condition.message
     assert [service.reason for service in condition.services] == [
         Reason.ROLL_FAILED,

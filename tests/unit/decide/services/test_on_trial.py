@@ -195,7 +195,7 @@ def test_a_service_that_fails_on_what_an_operator_chose_has_again_what_it_had() 
     assert sent(plan) == []
     condition = plan.conditions[0]
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
-    assert "it has db_v3 again, and `vault-bridge resume db` ends" in condition.message
+    assert "it has db_v3 again, and `vault-bridge resume db` undoes" in condition.message
 
     fails_too = {**before, **aside(By.SERVICE)}
     plan = plan_for(versions("db", GOOD, failed, fails_too), key, "db_v3", "key_v1")

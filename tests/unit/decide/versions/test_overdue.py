@@ -80,7 +80,7 @@ def test_what_a_task_holds_counts_and_not_what_vault_has_by_now() -> None:
     assert condition.overdue
     assert condition.state != State.SYNCED
     assert condition.reason != Reason.OVERDUE
-    assert "it ends as soon as every task has v2" in notice.message
+    assert "this clears as soon as every task has v2" in notice.message
 
 
 def test_of_a_secret_without_tasks_its_newest_version_counts() -> None:
