@@ -134,8 +134,11 @@ def test_a_forced_token_is_named_and_neither_holds_a_lease_nor_is_revoked(
 
 
 @LONG
-def test_a_refusal_is_diagnosed_through_the_proxy(lab, database, leased_database, behind):
+@pytest.mark.parametrize(("retries", "advice"), [(True, "num_retries"), (False, "allowed_roles")])
+def test_a_refusal_that_the_proxy_retries(lab, database, leased_database, behind, retries, advice):
     leased_database(services=())
     lab.vault.put(f"{database.mount}/config/pg", allowed_roles="other")
-    behind()
-    assert "allowed_roles" in lab.cli("sync", "--timeout=100s", code=3)
+    lab.settings(vault=lab.vault_settings() | {"write_timeout": "3s"})
+    behind(retries=retries)
+    bridge = lab.start()
+    eventually(lambda: advice in bridge.log.read_text())

@@ -32,6 +32,7 @@ class VaultProxy:
         cache: bool = True,
         auto_auth: bool | str = False,
         policy: str = "default",
+        retries: bool = True,
     ) -> None:
         folder.mkdir()
         self._port = free_port()
@@ -48,6 +49,8 @@ class VaultProxy:
             "listener": [{"tcp": listener}],
             "api_proxy": {"use_auto_auth_token": auto_auth},
         }
+        if not retries:
+            config["vault"]["retry"] = {"num_retries": -1}
         if cache:
             config["cache"] = {}
         if auto_auth:

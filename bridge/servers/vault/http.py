@@ -57,6 +57,11 @@ FORCED_TOKEN = (
     ' `use_auto_auth_token = true` there instead of "force"'
 )
 
+_PROXY_RETRIES = (
+    "the proxy or agent may be retrying an error of Vault; to see it, set"
+    " `retry { num_retries = -1 }` in its `vault` block"
+)
+
 _NEW_TOKEN = re.compile(r"auth/(token/create/.+|.+/login)")
 _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-accessor")
 _DATABASE = re.compile(r"sys/leases/renew|.+/(creds|rotate-role)/[^/]+")
@@ -265,7 +270,10 @@ class Http:
         except OSError as error:  # those of `requests` too
             VAULT.add(Ending.NO_ANSWER)
             self.close()
-            raise connection_error(error, self._settings, write=write) from None
+            failure = connection_error(error, self._settings, write=write)
+            if self.proxied and isinstance(error, requests.exceptions.ReadTimeout):
+                failure.hint = f"{_PROXY_RETRIES}. Otherwise: {failure.hint}"
+            raise failure from None
 
     def _connection(self) -> _Adapter:
         now = self._limit.clock()

@@ -277,6 +277,8 @@ def _not_issued(error: Answer, role: Source) -> VaultError:
     hint = remedy(error)
     if error.forbidden:
         reason, hint = Reason.CUSTODY_REFUSED, "the custody's policy must grant `read` on it"
+        if "invalid token" in error.text:
+            hint = "the custody token expired meanwhile: raise `vault.custody.provisional_ttl`"
     elif not hint and (refused := refused_statement(error.text)):
         message = f"the database refuses a creation statement of {role}: {refused}"
         hint = "correct the role's `creation_statements`"
