@@ -201,6 +201,7 @@ def test_two_swarms_with_one_instance_name_confirm_nothing(scene):
     scene.cycle(writer=other)
     for writer in (scene.writer, other) * 3:
         scene.cycle(writer=writer, after=60)
+        scene.cycle(writer=writer)  # it has read its documents again
         assert scene.code() == 4
     scene.cycle(writer=other, after=180)
     assert scene.code() == 0
