@@ -387,7 +387,7 @@ class VaultWatcher:
             now = self._clock.boot()
             asked = self._sources if writes.everything else named
             self._schedule.want(asked, now, first=False)
-            self._schedule.want(named, now)
+            self._schedule.want(named, 0.0)  # the oldest of what is wanted goes first
             self._schedule.hurry(now)
             self._named.update(named)
             self._lookups_asked |= any(source.leased for source in asked)

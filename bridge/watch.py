@@ -21,7 +21,7 @@ from bridge.model.memory import Outcome, Result
 from bridge.model.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.source import Source
-from bridge.model.vault_view import VaultView
+from bridge.model.vault_view import NOT_YET, VaultView
 from bridge.model.world import World
 from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUPS
 from bridge.vault_watcher import VaultWatcher
@@ -60,6 +60,7 @@ class Watch:
             settings,
             clock,
         )
+        self._view = self._watcher.view()
         self._verifier = Verifier()
         self._lookups = Lookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
@@ -139,7 +140,7 @@ class Watch:
             self._lookups_due = min(self._lookups_due, sooner)
             self._watcher.hurry(sooner - self._clock())
         self._generations = self._lookups.views
-        view = replace(view, generations=self._generations)
+        self._view = view = replace(view, generations=self._generations)
         return World(view, swarm, self._verifier.found()), asked
 
     def _follow(self, world: World) -> tuple[VaultView, Asked]:
@@ -162,7 +163,9 @@ class Watch:
         read first, and services are verified if this bridge leads.
         """
         if plan.doubtful:
-            self._watcher.want(self._sources_of(plan.doubtful), SECOND_LOOK)
+            # A path that was still unread is due anyway, and would be read twice.
+            read = (s for s in self._sources_of(plan.doubtful) if self._view.at(s) != NOT_YET)
+            self._watcher.want(read, SECOND_LOOK)
             self._lookups_due = min(self._lookups_due, self._clock() + SECOND_LOOK)
         rolling = (c.name for c in plan.conditions if c.state == State.ROLLING)
         self._watcher.prefer(self._sources_of(rolling))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import random
 import subprocess
 import sys
 import time
@@ -73,7 +72,10 @@ def _rotations(
 
     proxy.hook = note
     for version in range(2, ROTATIONS + 2):
-        time.sleep(1 + random.random())  # a write comes at any point of the period
+        time.sleep(2)
+        # The writes are spread evenly over the second between two polls.
+        polled = max(at for at, path in requests if path.endswith("/trigger" if trigger else "/db"))
+        time.sleep((polled + (version - 1.5) / ROTATIONS - time.time()) % 1)
         written = time.time()
         lab.rotate("db")
         if trigger:

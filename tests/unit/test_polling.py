@@ -13,7 +13,7 @@ from bridge.model.reasons import Reason
 from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.observe.vault.pace import Load, pace_of
 from bridge.observe.vault.throttle import HALF_LIFE, Throttle
-from bridge.observe.vault.trigger import named
+from bridge.observe.vault.trigger import Writes, named
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.folder import Unit
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -181,3 +181,12 @@ SOURCES = {
 )
 def test_what_a_name_in_the_trigger_stands_for(name, meant):
     assert set(named([name], SOURCES.values())) == {SOURCES[key] for key in meant.split()}
+
+
+def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
+    polled = _Polled(50, interval=300.0)
+    polled.watcher.want(polled.paths[:-1], 0.0)
+    polled.now += 1
+    writes = Writes("", frozenset([str(polled.paths[-1])]), everything=False)
+    polled.watcher._fire(writes)  # noqa: SLF001
+    assert polled.run(1)[0] == polled.paths[-1]
