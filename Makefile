@@ -12,7 +12,7 @@ STAMP := $(VENV)/.installed
 PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
 # `house` runs these, so `all-tests` leaves them out: the checks of the code, and the unit tests of the
 # core, with branch coverage. What operators are told of their commands is decided there, too.
-CORE := tests/unit/decide tests/unit/model tests/unit/test_operate.py
+CORE := tests/unit/decide tests/unit/model tests/unit/operate/test_requests.py
 HOUSE := tests/house $(CORE)
 
 # Let Python write bytecode even if the caller forbids it: hundreds of processes import the same modules.
@@ -105,7 +105,7 @@ IMAGE_PYTHON := build/python3.13
 test-python: $(STAMP) $(HASHICORP) ## Run TLS, templates and a rotation under Python 3.13, which the image has
 	@[ -d $(IMAGE_PYTHON) ] || micromamba create --quiet --yes --prefix $(CURDIR)/$(IMAGE_PYTHON) --channel conda-forge python=3.13 >/dev/null
 	@$(MAKE) --no-print-directory test-vault PYTHON=$(IMAGE_PYTHON)/bin/python VENV=build/venv3.13 \
-		ON_VAULT="-n 3 -m 'not acceptance' tests/integration/test_behind_proxy.py tests/unit/test_connection.py tests/unit/model/content"
+		ON_VAULT="-n 3 -m 'not acceptance' tests/integration/test_behind_proxy.py tests/unit/servers/swarm/test_connection.py tests/unit/model/content"
 
 test-engines: $(STAMP) ## Check that a roll changes nothing else, on this engine and on the newest ones in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py

@@ -1,5 +1,11 @@
 """Rotates Docker Swarm secrets from HashiCorp Vault, with no downtime."""
 
+import sys
+
+from bridge.former_paths import FormerPaths
+
+sys.meta_path.append(FormerPaths())
+
 __version__ = "0.1.0"
 
 LEAST_ENGINE_API = "1.41"

@@ -20,7 +20,7 @@ from docker.errors import DockerException
 from rich.console import Console
 
 from bridge.config import load
-from bridge.report.policy import writes
+from bridge.report.policy.rules import writes
 from tests.support.postgres import Postgres
 from tests.support.processes import ENDS_WITH_US, RunDirectory, eventually
 from tests.support.requirements import vault_binary

@@ -14,11 +14,11 @@ from bridge.cli.examples import EXAMPLES
 from bridge.cli.shared import COMMON
 from bridge.config import json_schema
 from bridge.errors import Exit
-from bridge.report.engine_policy import haproxy, table
-from bridge.report.log_schema import event_table, field_table, log_schema
-from bridge.report.metric_list import METRICS, Metric
+from bridge.report.log.schema import event_table, field_table, log_schema
+from bridge.report.metrics.definitions import METRICS, Metric
+from bridge.report.policy.engine import haproxy, table
 from bridge.report.remedies import read_page
-from bridge.report.stack import template
+from bridge.report.setup.stack import template
 from docs.man_page import man_page
 from docs.pictures import pictures
 

@@ -11,17 +11,17 @@ from rich.console import Console
 from rich.terminal_theme import TerminalTheme
 from rich.text import Text
 
-from bridge.decide.ahead import foresee
-from bridge.model.cycle_report import CycleReport
-from bridge.model.labels import GOOD, ROLL, UNUSED
-from bridge.model.memory import Memory
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.timestamps import timestamp
-from bridge.report.live_lines import live_lines
-from bridge.report.plan_report import print_plan
-from bridge.report.status import print_status
-from bridge.report.under_way import UnderWay, follow
+from bridge.decide.forecast import foresee
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.report import CycleReport
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.swarm.service import UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import GOOD, ROLL, UNUSED
+from bridge.report.status.plan import print_plan
+from bridge.report.status.table import print_status
+from bridge.report.terminal.live_lines import live_lines
+from bridge.report.terminal.progress import UnderWay, follow
 from tests.support.page_scenes import DAY, MINUTE, NOW, Scene
 
 COLUMNS = 80
@@ -88,7 +88,7 @@ def _sync(console: Console) -> None:
 
 def _status(console: Console) -> None:
     error = "a task reported: task: non-zero exit (1)"
-    mark = SetAside(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
+    mark = Quarantine(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene = Scene()
     scene.kv("session_key", "shop_api", current=4, age=12 * DAY)
     scene.kv(

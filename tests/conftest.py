@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from hypothesis import settings
 
-from bridge.model.engine_rights import RIGHTS
+from bridge.model.swarm.engine_rights import RIGHTS
 from tests.support.database import Database
 from tests.support.haproxy import FilteringProxy
 from tests.support.lab import Lab

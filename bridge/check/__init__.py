@@ -12,9 +12,9 @@ from bridge.check.receivers import check_receivers
 from bridge.check.swarm import check_swarm
 from bridge.check.vault import check_vault
 from bridge.check.vault_status import check_status
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
-from bridge.model.settings import Settings
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import Settings
+from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 

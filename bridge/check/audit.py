@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bridge.errors import Exit, VaultError, VaultRefused
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.settings import Settings
-from bridge.report.policy import signing_rules
+from bridge.model.configuration.settings import Settings
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.report.policy.rules import signing_rules
 from bridge.servers.vault import Vault
 
 

@@ -11,19 +11,19 @@ from collections.abc import Iterator, Mapping
 
 from bridge.decide.resolve import resolve
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
+from bridge.model.configuration.desired import Desired, DesiredSecret, Format
 from bridge.model.content.fields import text_of
 from bridge.model.content.payload import render
-from bridge.model.desired import Desired, DesiredSecret, Format
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.identity import Identity
-from bridge.model.leased import held_by
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.vault_view import Unreadable, VaultView
-from bridge.model.world import World
-from bridge.observe_swarm import look_at_swarm
-from bridge.observe_vault import look_at_vault
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.stored.leased import held_by
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Source
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.vault.read import look_at_vault
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of

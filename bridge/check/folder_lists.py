@@ -10,13 +10,13 @@ from rich.filesize import decimal
 
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
-from bridge.lease_lookups import REQUESTS
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.settings import Settings, Trigger
-from bridge.model.source import Source
-from bridge.model.vault_view import PathList, Unreadable, VaultView
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import Settings, Trigger
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.vault.view import PathList, Unreadable, VaultView
+from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
+from bridge.observe.vault.leases import REQUESTS
 from bridge.observe.vault.pace import Load, pace_of
 from bridge.servers.vault import Vault
 from bridge.sources.folder import Apart, Unit

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.errors import Exit
-from bridge.http_files import BadWebFile, Token, server_context
-from bridge.model.findings import Finding, Level
-from bridge.model.settings import HttpSettings
+from bridge.model.configuration.settings import HttpSettings
+from bridge.model.reporting.findings import Finding, Level
+from bridge.publish.http_files import BadWebFile, Token, server_context
 
 
 def check_http(settings: HttpSettings) -> Iterator[Finding]:

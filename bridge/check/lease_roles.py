@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.errors import Exit, VaultError, VaultRefused
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.settings import VaultSettings
-from bridge.report.policy import needed_lease_rules, token_role_command, token_role_rule
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.report.policy.rules import needed_lease_rules, token_role_command, token_role_rule
 from bridge.servers.vault import Vault
 from bridge.sources.grants import check_rules
 from bridge.sources.lives import span

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from bridge.errors import Exit
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
-from bridge.model.probe import Probe, probe_for
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.probe import Probe, probe_for
+from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.attempt import Attempt
 from bridge.servers.database_login import has_driver
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bridge.errors import Exit, NotDelivered
-from bridge.model.findings import Finding, Level
-from bridge.model.notification import Receiver
+from bridge.model.configuration.notification import Receiver
+from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.receiver import doubts
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from bridge.report.advice import writable_mounts
+from bridge.report.setup.advice import writable_mounts
 
 Json = Mapping[str, Any]
 

@@ -14,20 +14,20 @@ from bridge.decide.resolve import resolve
 from bridge.decide.services.files import files_of
 from bridge.decide.versions.target import missing_service
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
-from bridge.model.conditions import Hold
-from bridge.model.desired import AskedBy, Desired, DesiredSecret
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.findings import Finding, Level
-from bridge.model.labels import PREFIX
-from bridge.model.names import is_hand_made
+from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.configuration.settings import Settings
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.service import Reference, Service
-from bridge.model.settings import Settings
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import Unreadable, VaultView
-from bridge.model.world import World
-from bridge.observe_swarm import look_at_swarm
-from bridge.report.advice import advice, pinned_by
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.service import Reference, Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.names import is_hand_made
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.report.setup.advice import advice, pinned_by
 from bridge.servers.swarm import Swarm
 
 Json = dict[str, Any]

@@ -9,17 +9,16 @@ from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
 from bridge.check.lease_roles import check_leases
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level, to_grant
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import NAME, Settings, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import Settings, VaultSettings
-from bridge.model.source import Source
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_names import NAME
-from bridge.model.vault_view import Document, Unreadable, VaultView
-from bridge.observe_vault import look_at_vault
-from bridge.report.origin import CREDENTIAL_SOON
-from bridge.report.policy import LOOKUP_SELF, needed_lease_rules, own_rules, rules_for
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Document, Unreadable, VaultView
+from bridge.model.versions.source import Source
+from bridge.observe.vault.read import look_at_vault
+from bridge.report.policy.rules import LOOKUP_SELF, needed_lease_rules, own_rules, rules_for
+from bridge.report.status.origin import CREDENTIAL_SOON
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.http import FORCED_TOKEN

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.errors import Exit, VaultError
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.settings import VaultSettings
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.report.vault_status.rules import bridge_rules
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import mount_of

@@ -16,26 +16,31 @@ from typing import NoReturn
 
 import click
 
-from bridge import SUPPORTED, __version__, logs
+from bridge import SUPPORTED, __version__
 from bridge.cli import (
-    act,
-    ask,
-    begin,
-    complete,
-    config_files,
+    adopt,
+    check,
+    completion,
+    config,
     deploy,
-    look,
-    prove,
+    evidence,
+    health,
+    notify,
+    plan,
+    policy,
     render,
-    show_status,
-    take_over,
-    tell,
+    requests,
+    run,
+    status,
+    sync,
     wait,
 )
+from bridge.cli.init import command as init
 from bridge.cli.output import say
 from bridge.cli.shared import COMMON
 from bridge.errors import BridgeError, ConfigError, Exit
-from bridge.model.events import Event
+from bridge.model.reporting.events import Event
+from bridge.runtime import logs
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]}, params=[*COMMON])
@@ -48,30 +53,30 @@ def cli() -> None:
 
 
 for _command in (
-    begin.init,
+    init.init,
     deploy.deploy,
-    act.run,
-    act.sync,
-    look.plan,
-    show_status.status,
+    run.run,
+    sync.sync,
+    plan.plan,
+    status.status,
     wait.wait,
-    ask.rollback,
-    ask.pause,
-    ask.resume,
-    ask.retry,
-    ask.rotate,
-    ask.resync,
-    ask.approve,
-    take_over.adopt,
-    ask.forget,
-    look.check,
-    look.health,
-    look.policy,
-    tell.notify,
+    requests.rollback,
+    requests.pause,
+    requests.resume,
+    requests.retry,
+    requests.rotate,
+    requests.resync,
+    requests.approve,
+    adopt.adopt,
+    requests.forget,
+    check.check,
+    health.health,
+    policy.policy,
+    notify.notify,
     render.render,
-    config_files.config,
-    prove.evidence,
-    complete.completion,
+    config.config,
+    evidence.evidence,
+    completion.completion,
 ):
     cli.add_command(_command)
 
@@ -91,7 +96,7 @@ def _complain(message: str) -> None:
         say(message, err=True)
         return
     from bridge.encode.console import TextConsole
-    from bridge.report.rows import print_words
+    from bridge.report.terminal.rows import print_words
 
     for line in message.split("\n"):
         print_words(line, TextConsole(stderr=True))

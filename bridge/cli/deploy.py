@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bridge.cli.first_answers import on_terminal
+from bridge.cli.atomic_write import is_there, put
+from bridge.cli.init.questions import on_terminal
 from bridge.cli.option_values import seconds
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, console, open_loop, print_json
-from bridge.cli.written_whole import is_there, put
 from bridge.errors import Exit
 
 if TYPE_CHECKING:
@@ -149,10 +149,10 @@ def _difference(name: str, old: str, new: str) -> Iterator[str]:
 def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     """Print the findings of `check` and the plan; return the code with which the deploy stops."""
     from bridge.check import Finding, Level
-    from bridge.cli.look import findings_of
-    from bridge.decide.ahead import foresee
-    from bridge.report.finding_report import print_findings
-    from bridge.report.plan_report import print_plan
+    from bridge.cli.check import findings_of
+    from bridge.decide.forecast import foresee
+    from bridge.report.setup.findings import print_findings
+    from bridge.report.status.plan import print_plan
 
     out, configuration = console(stderr=options.as_json), deployment.configuration
     findings = findings_of(options, configuration)
@@ -171,7 +171,7 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
 
 
 def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) -> None:
-    from bridge.report.origin import leader_json
+    from bridge.report.status.origin import leader_json
     from bridge.sidecar.progress import Expected, wait
 
     noted = json.loads((folder / _EXPECTED).read_text())

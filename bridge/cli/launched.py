@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from bridge.cli.output import say
 from bridge.errors import SwarmError
-from bridge.processes import is_launched, this_container
+from bridge.runtime.processes import is_launched, this_container
 
 if TYPE_CHECKING:
     from bridge.cli.shared import Options
-    from bridge.model.findings import Finding
+    from bridge.model.reporting.findings import Finding
     from bridge.sidecar.engine import Engine
     from bridge.sidecar.launcher import Launcher
 

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.config_files import read_stack
+from bridge.cli.config import read_stack
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.errors import Exit
 
 if TYPE_CHECKING:
-    from bridge.model.desired import Desired
-    from bridge.model.swarm_view import SwarmView
+    from bridge.model.configuration.desired import Desired
+    from bridge.model.swarm.view import SwarmView
     from bridge.report.setup.stack_file import Stack
 
 
@@ -82,7 +82,7 @@ def render(
 
 
 def _print_own(options: Options) -> None:
-    from bridge.report.render import own_configs
+    from bridge.report.setup.render import own_configs
     from bridge.runtime.text_files import read_bytes
 
     instance, config = options.load().desired.instance, Path(options.config)
@@ -100,8 +100,8 @@ def _print_own(options: Options) -> None:
 def _print_names(options: Options, stack: Stack, version: str, *, env: bool) -> tuple[str, ...]:
     """Print the names in the requested form; return the secrets that have no version."""
     from bridge.decide.inferred import with_mirrored
-    from bridge.observe_swarm import look_at_swarm
-    from bridge.report.render import current_names, override, variables
+    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.report.setup.render import current_names, override, variables
     from bridge.servers.swarm import Swarm
 
     configuration = options.load()

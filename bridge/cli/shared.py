@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from bridge import encode, logs
+from bridge import encode
 from bridge.cli.examples import EXAMPLES
 from bridge.cli.launched import prepared
-from bridge.model.events import Event
+from bridge.model.reporting.events import Event
+from bridge.runtime import logs
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -24,9 +25,9 @@ if TYPE_CHECKING:
     from bridge.cli.screen import Screen
     from bridge.config import Configuration
     from bridge.evidence.auditor import Unwritten
-    from bridge.loop import Loop
-    from bridge.model.cycle_report import CycleReport
-    from bridge.pulse import Pulse
+    from bridge.health.heartbeat import Heartbeat
+    from bridge.loop.controller import Loop
+    from bridge.model.cycle.report import CycleReport
     from bridge.servers.vault import Vault
 
 DEFAULT_CONFIG = "/etc/vault-bridge/bridge.yaml"
@@ -79,7 +80,7 @@ class Options:
             table: Whether the command prints a table of all secrets at its end.
         """
         from bridge.cli.screen import Screen
-        from bridge.report.brief_lines import brief
+        from bridge.report.log.brief_lines import brief
 
         screen = Screen(live=self.is_watched, first=first, only=only)
         if screen.live:
@@ -104,7 +105,7 @@ class Options:
     def load(self, *, apply_fields: bool = False) -> Configuration:
         """Read the configuration. Raises ``ConfigError``."""
         from bridge.config import load
-        from bridge.processes import this_host
+        from bridge.runtime.processes import this_host
 
         configuration = load(self.config, os.environ)
         desired = replace(configuration.desired, apply_fields=apply_fields)
@@ -245,7 +246,7 @@ def command(function: Callable[..., None], *more: click.Option) -> click.Command
 def open_loop(
     configuration: Configuration,
     vault: Vault | None = None,
-    pulse: Pulse | None = None,
+    pulse: Heartbeat | None = None,
     publish: Callable[[CycleReport], object] | None = None,
     unwritten: Unwritten | None = None,
 ) -> Iterator[Loop]:
@@ -257,7 +258,7 @@ def open_loop(
         publish: Gets a report of each cycle.
         unwritten: Evidence that the previous loop has left.
     """
-    from bridge.loop import Loop
+    from bridge.loop.controller import Loop
 
     loop = Loop(configuration, vault=vault, pulse=pulse, publish=publish, unwritten=unwritten)
 

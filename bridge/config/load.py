@@ -13,7 +13,6 @@ from typing import Any
 from pydantic import ValidationError
 
 from bridge.config import schema
-from bridge.config.complaints import translated
 from bridge.config.defaults import fill_in
 from bridge.config.docker_context import current_engine
 from bridge.config.include import read_whole
@@ -21,26 +20,28 @@ from bridge.config.probing import precheck_of, probes_of
 from bridge.config.rules import contradictions, doubts
 from bridge.config.secrets import Lease, Order, Secret, origin_of
 from bridge.config.unlisted import Discovery, Tree
+from bridge.config.validation_errors import translated
 from bridge.config.vault_status import own_paths
 from bridge.errors import ConfigError, Problem
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Decode,
     Desired,
     DesiredSecret,
     FileFields,
     Format,
+    Grant,
     LeaseRules,
     Retain,
     Rollout,
     TrailingNewline,
+    Waves,
 )
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.desired import Tree as DesiredTree
-from bridge.model.discovery import Grant
-from bridge.model.notification import Receiver, Topic
-from bridge.model.probe import Probe
-from bridge.model.settings import (
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.configuration.desired import Tree as DesiredTree
+from bridge.model.configuration.notification import Receiver, Topic
+from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.settings import (
     AppRole,
     AuditSettings,
     Auth,
@@ -56,10 +57,9 @@ from bridge.model.settings import (
     Trigger,
     VaultSettings,
     listen_address,
+    name_in_vault,
 )
-from bridge.model.vault_names import name_in_vault
-from bridge.model.waves import Waves
-from bridge.model.window import Window
+from bridge.model.configuration.window import Window
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
 

@@ -12,8 +12,8 @@ from pydantic import BeforeValidator, Field
 
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Count, DatabaseUrl, Interval, ProbeUrl
-from bridge.model.precheck import Engine, Precheck, Tls
-from bridge.model.probe import Probe
+from bridge.model.configuration.precheck import Engine, Precheck, Tls
+from bridge.model.configuration.probe import Probe
 
 
 class Verify(Model):

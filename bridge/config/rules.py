@@ -16,9 +16,9 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
 from bridge.keys.durations import duration, duration_text
 from bridge.keys.values import docker_host, is_plain_and_remote
-from bridge.model.service import place_of, short_target
-from bridge.model.settings import is_loopback, listen_address
-from bridge.model.window import Window
+from bridge.model.configuration.settings import is_loopback, listen_address
+from bridge.model.configuration.window import Window
+from bridge.model.swarm.service import place_of, short_target
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 

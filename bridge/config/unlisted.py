@@ -8,8 +8,8 @@ from pydantic import AfterValidator, BeforeValidator
 
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Count, MaxAge
-from bridge.model.desired import PATH
-from bridge.model.names import is_valid_name
+from bridge.model.configuration.desired import PATH
+from bridge.model.versions.names import is_valid_name
 from bridge.sources.kv.tree import KvTreeSection
 
 

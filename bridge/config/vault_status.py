@@ -11,7 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from bridge.keys.base import Model
 from bridge.keys.values import VaultFolder, VaultPath
-from bridge.sources.mistakes import Mistakes, mapping
+from bridge.sources.validation import Mistakes, mapping
 
 
 class Status(Model):

@@ -6,14 +6,14 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.needed import needed_by
-from bridge.model.actions import Action, Annotate, RollService
-from bridge.model.labels import ASIDE
-from bridge.model.mirror import Mirror
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import Action, Annotate, RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import HOLDS_ROTATION, State
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import EVERYTHING, Seen
-from bridge.model.wishes import Do, Wish, pause_of, way_to_resume
+from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import EVERYTHING, Seen
+from bridge.model.versions.labels import ASIDE
 
 _NEED_VAULT = frozenset({Do.ROTATE, Do.RESYNC})
 
@@ -35,7 +35,7 @@ class Awaited:
         return Awaited(f"{self.text}: {why}", self.parts | {why}) if why else self
 
 
-def awaited(name: str, wish: Wish | None, plan: Plan) -> Awaited | None:
+def awaited(name: str, wish: OperatorRequest | None, plan: Plan) -> Awaited | None:
     """Return what a wish waits for; None once it was carried out and nothing rolls."""
     if wish is not None:
         return _one(f"the bridge to carry out `{wish.do}`")
@@ -52,7 +52,12 @@ def awaited(name: str, wish: Wish | None, plan: Plan) -> Awaited | None:
 
 
 def obstacle(
-    name: str, wish: Wish | None, own: Collection[Mirror], swarm: SwarmView, seen: Seen, plan: Plan
+    name: str,
+    wish: OperatorRequest | None,
+    own: Collection[SecretVersion],
+    swarm: SwarmView,
+    seen: Seen,
+    plan: Plan,
 ) -> str:
     """Return why a bridge has not carried out a wish yet; empty if that is not known.
 
@@ -100,7 +105,7 @@ def _leads_on(action: Action) -> bool:
     return marks or isinstance(action, RollService)
 
 
-def unended(own: Iterable[Mirror], swarm: SwarmView) -> Awaited | None:
+def unended(own: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | None:
     """Return which former credentials have not ended yet; None if all have.
 
     They end once the newest is good, or no service that has it shall have a task.
@@ -117,7 +122,7 @@ def unended(own: Iterable[Mirror], swarm: SwarmView) -> Awaited | None:
     return _one(f"the revocation of the former credential ({versions})") if alive else None
 
 
-def _settled(valid: Iterable[Mirror], swarm: SwarmView) -> Mirror | None:
+def _settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:
     """Return the newest credential that is good; None while a newer one may still become so."""
     for mirror in valid:
         if mirror.good or swarm.is_at_rest(mirror.id):
@@ -127,7 +132,7 @@ def _settled(valid: Iterable[Mirror], swarm: SwarmView) -> Mirror | None:
     return None
 
 
-def maybe_due(own: Sequence[Mirror]) -> Awaited:
+def maybe_due(own: Sequence[SecretVersion]) -> Awaited:
     """Return what follows a command that lets a leased credential be replaced again.
 
     Args:

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from bridge.decide.situation import Situation
-from bridge.model.actions import Action, Chain, action_key
-from bridge.model.conditions import Hold
-from bridge.model.memory import Backoff
+from bridge.decide.context import Context
+from bridge.model.cycle.actions import Action, Chain, action_key
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Backoff
 
 
-def backoff_of(action: Action, known: Situation) -> Backoff | None:
+def backoff_of(action: Action, known: Context) -> Backoff | None:
     """Return what an earlier failure of an action makes it wait for; None where nothing does."""
     backoff = known.memory.backoffs.get(action_key(action))
     return backoff if backoff and backoff.until > known.now else None
 
 
-def backoffs_of(chain: Chain, known: Situation) -> list[Backoff]:
+def backoffs_of(chain: Chain, known: Context) -> list[Backoff]:
     """Return what earlier failures of a chain's actions make it wait for."""
     return [backoff for action in chain if (backoff := backoff_of(action, known))]
 

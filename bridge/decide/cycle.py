@@ -6,6 +6,7 @@ nothing is read here. The plan is the sum of what the steps conclude.
 
 from __future__ import annotations
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import expiry_alarms
 from bridge.decide.credentials.generations import (
     generations_by_name,
@@ -16,22 +17,21 @@ from bridge.decide.credentials.generations import (
 from bridge.decide.decision import Decision, total
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.services.move import move_services
-from bridge.decide.situation import Situation
 from bridge.decide.summary import summarise
 from bridge.decide.upkeep import keep_up
 from bridge.decide.versions.choose import choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
-from bridge.model.desired import Desired
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
-from bridge.model.world import World
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 
 
 def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -> Plan:
     """Return the plan of one cycle; the same arguments always give the same plan."""
     # 0. What is asked for: by the configuration, its trees, and the labels of services?
     asked = resolved(desired, world)
-    known = Situation(asked.desired, world, memory, now, asked.holds)
+    known = Context(asked.desired, world, memory, now, asked.holds)
 
     # 1. Which version should each name have? For leased credentials: which generation?
     targets, frozen = find_targets(known)

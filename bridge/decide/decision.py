@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from bridge.model.actions import Action, Chain
-from bridge.model.conditions import Hold
+from bridge.model.cycle.actions import Action, Chain
+from bridge.model.cycle.conditions import Hold
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -11,12 +11,12 @@ from dataclasses import replace
 
 from bridge.decide.resolve import resolve
 from bridge.decide.trees import grow
-from bridge.model.desired import Desired
-from bridge.model.leased import GenerationView, Life
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import (
+from bridge.model.stored.leased import GenerationView, Life
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import (
     EVERYTHING,
     Document,
     KvDocument,
@@ -24,7 +24,7 @@ from bridge.model.vault_view import (
     Unreadable,
     VaultView,
 )
-from bridge.model.world import World
+from bridge.model.versions.source import Source
 
 _A_DAY = 86400.0
 

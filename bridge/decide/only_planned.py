@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from bridge.decide.ahead import is_change
-from bridge.model.actions import (
+from bridge.decide.forecast import is_change
+from bridge.model.cycle.actions import (
     Action,
     Chain,
     CreateSecret,
@@ -26,15 +26,15 @@ from bridge.model.actions import (
     WakeUpdater,
     concerns,
 )
-from bridge.model.changes import ChangeKind
-from bridge.model.conditions import Condition, Hold
-from bridge.model.plan import Plan
-from bridge.model.plan_file import PlanFile
+from bridge.model.cycle.changes import ChangeKind
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan_file import PlanFile
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import Document, Unreadable, Unusable
-from bridge.model.world import World
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Document, Unreadable, Unusable
+from bridge.model.versions.source import Source
 
 _MESSAGE = "it is not part of the plan that is carried out: `vault-bridge plan` shows it"
 

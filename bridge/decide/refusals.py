@@ -9,23 +9,23 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.decide.situation import Situation
+from bridge.decide.context import Context
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Chain, concerns
-from bridge.model.conditions import Condition, Hold
-from bridge.model.memory import Memory
+from bridge.model.cycle.actions import Chain, concerns
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import EVERYTHING, Seen, Unreadable, Unusable
-from bridge.model.verdicts import Refusal
+from bridge.model.stored.verdicts import Refusal
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import EVERYTHING, Seen, Unreadable, Unusable
 
 OFTEN = 4
 """Failures in a row from which on others learn of what passes by itself."""
 
 
 def refusals(
-    names: frozenset[str], chains: Iterable[Chain], known: Situation
+    names: frozenset[str], chains: Iterable[Chain], known: Context
 ) -> Mapping[str, Refusal]:
     """Return what a server refuses, by name of the secret, from the first time on.
 
@@ -111,7 +111,7 @@ def _with_refusal(condition: Condition, trouble: Refusal) -> Condition:
     )
 
 
-def seen_in_vault(targets: Sequence[Target], known: Situation) -> Seen:
+def seen_in_vault(targets: Sequence[Target], known: Context) -> Seen:
     """Return why Vault's current version of a secret is not its target, where that is so.
 
     Also why there is no secret of a name that is asked for, as far as there is room.

@@ -4,22 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, generations_of
 from bridge.decide.credentials.stage import vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.services.gates import FORGOTTEN_AFTER
 from bridge.decide.services.progress import on_trial, progress_of, watched
-from bridge.decide.situation import Situation
-from bridge.decide.versions.second_look import second_look_of
+from bridge.decide.versions.confirmation import second_look_of
 from bridge.decide.versions.target import Target, find_target
-from bridge.model.actions import CreateSecret, RollService, TendGeneration, action_key, concerns
-from bridge.model.desired import Desired
-from bridge.model.identity import Identity
-from bridge.model.memory import Backoff, Memory, Outcome, Result, Watch
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import (
+    CreateSecret,
+    RollService,
+    TendGeneration,
+    action_key,
+    concerns,
+)
+from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, Watch
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.verdicts import Verdict
-from bridge.model.world import World
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.versions.identity import Identity
 
 _PAUSES = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action is tried for the second time; then twice as long each time."""
@@ -34,7 +40,7 @@ def remember(
 ) -> Memory:
     """Return what the next cycle is to know of this one, which only a process can know."""
     desired = resolved(desired, world).desired
-    known = Situation(desired, world, memory, now)
+    known = Context(desired, world, memory, now)
     outcomes = tuple(outcomes)
     targets = [find_target(s, desired.instance, world, memory, now) for s in desired.secrets]
     generations = generations_by_name(known)
@@ -94,13 +100,13 @@ def _rolls(
     return rolls
 
 
-def _dates(known: Situation) -> Mapping[tuple[str, float], float]:
+def _dates(known: Context) -> Mapping[tuple[str, float], float]:
     """Return when what has a date happened by our clock."""
     events = (event for mirror in known.mirrors for event in mirror.events)
     return known.memory.all_since(events, known.now)
 
 
-def _met(known: Situation) -> Mapping[tuple[str, float], float]:
+def _met(known: Context) -> Mapping[tuple[str, float], float]:
     """Return since when what the swarm has no date of is seen: see ``Memory.met``."""
     met_at = known.memory.met_at
     own = [(mirror.id, 0.0) for mirror in known.mirrors]
@@ -143,7 +149,7 @@ def _seen(
     return seen
 
 
-def _watches(known: Situation) -> Mapping[str, Watch]:
+def _watches(known: Context) -> Mapping[str, Watch]:
     """Return how the services are doing that stand on a version which has to prove itself there."""
     watches: dict[str, Watch] = {}
     for service in known.swarm.services:
@@ -158,7 +164,7 @@ def _watches(known: Situation) -> Mapping[str, Watch]:
     return watches
 
 
-def _has_open_record(service_id: str, known: Situation) -> bool:
+def _has_open_record(service_id: str, known: Context) -> bool:
     """Return whether a roll of ours is recorded for a service and not closed."""
     begun = known.swarm.open_records.get(service_id, ())
     return any(mirror.instance == known.instance for mirror in begun)

@@ -21,16 +21,22 @@ from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
 from bridge.decide.trees import Grown, grow
-from bridge.model.asks import read_ask
-from bridge.model.conditions import Hold
-from bridge.model.desired import AskedBy, Desired, DesiredSecret, Mapping
-from bridge.model.discovery import Grant, is_granted
-from bridge.model.labels import PREFIX
-from bridge.model.near import nearest
+from bridge.model.configuration.desired import (
+    AskedBy,
+    Desired,
+    DesiredSecret,
+    Grant,
+    Mapping,
+    is_granted,
+)
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_labels import read_ask
+from bridge.model.text.suggestions import nearest
+from bridge.model.versions.labels import PREFIX
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +82,7 @@ def resolve(configured: Desired, world: World) -> Asked:
 
 
 def _needed(
-    asking: Iterable[Service], adopts: Map[str, Wish], grants: Collection[Grant]
+    asking: Iterable[Service], adopts: Map[str, OperatorRequest], grants: Collection[Grant]
 ) -> set[str]:
     """Return the names that services ask for, as far as they may, and that are to be adopted."""
     granted = {n for s in asking for n in s.asks if is_granted(grants, s.name, n)}
@@ -84,7 +90,7 @@ def _needed(
 
 
 def _not_adopted(
-    adopts: Map[str, Wish], secrets: Collection[str], configured: Desired
+    adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
 ) -> Iterator[Hold]:
     """Yield why what was made by hand is no secret of a tree, where nothing else needs that one."""
     for name, wish in adopts.items():

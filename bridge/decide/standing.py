@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bridge.decide.services.changed import changed_at
-from bridge.model.conditions import Condition, ServiceCondition
-from bridge.model.mirror import Mirror
-from bridge.model.service import Service
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import moment
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 
 
 def with_standing(
@@ -30,7 +30,7 @@ def with_standing(
 
 
 def _service(
-    condition: ServiceCondition, mirrors: tuple[Mirror, ...], swarm: SwarmView
+    condition: ServiceCondition, mirrors: tuple[SecretVersion, ...], swarm: SwarmView
 ) -> ServiceCondition:
     service = swarm.service_by_name.get(condition.name)
     if service is None:

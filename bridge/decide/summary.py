@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.backoffs import backoffs_of
+from bridge.decide.context import Context
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import Decision
 from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
 from bridge.decide.services.move import Services
 from bridge.decide.services.state import ServiceState
-from bridge.decide.situation import Situation
 from bridge.decide.standing import with_standing
 from bridge.decide.unmet import no_secrets, notices_of, services_without
 from bridge.decide.versions.choose import Versions
@@ -19,15 +19,15 @@ from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.overdue import Age, age_of, created_at, oldest_running
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Chain, MintGeneration
-from bridge.model.conditions import Condition, Hold, ServiceCondition
-from bridge.model.desired import AskedBy
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.mirror import Mirror
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.actions import Chain, MintGeneration
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.rotation import rotation_of
-from bridge.model.wishes import Do, pause_of
+from bridge.model.stored.requests import Do, pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.rotation import rotation_of
 
 _WORST_FIRST = (State.DEGRADED, State.HELD, State.ROLLING)
 
@@ -37,7 +37,7 @@ def summarise(
     versions: Versions,
     services: Services,
     credentials: Credentials,
-    known: Situation,
+    known: Context,
 ) -> Plan:
     """Return the plan: what every step concluded, and how each secret is doing."""
     wanted = decision.chains
@@ -68,7 +68,7 @@ def summarise(
 
 
 def _is_waited_for(
-    wanted: Iterable[Chain], conditions: Iterable[Condition], known: Situation
+    wanted: Iterable[Chain], conditions: Iterable[Condition], known: Context
 ) -> bool:
     """Return whether something goes on by itself: a service that rolls, or another try."""
     waiting = (backoff for chain in wanted for backoff in backoffs_of(chain, known))
@@ -77,7 +77,7 @@ def _is_waited_for(
     return any(s.state == State.ROLLING for c in conditions for s in c.services)
 
 
-def _ages(targets: Iterable[Target], known: Situation) -> dict[str, Age]:
+def _ages(targets: Iterable[Target], known: Context) -> dict[str, Age]:
     """Return how secrets stand with their ``max_age``, by name; those without one are left out."""
     found = ((target.secret.name, age_of(target, known.world, known.now)) for target in targets)
     return {name: age for name, age in found if age}
@@ -101,7 +101,7 @@ def _conditions(
     versions: Versions,
     services: Services,
     credentials: Credentials,
-    known: Situation,
+    known: Context,
     *,
     notices: Mapping[str, Hold],
 ) -> tuple[tuple[Condition, ...], tuple[Hold, ...]]:
@@ -146,7 +146,7 @@ def _with_alarms(conditions: Iterable[Condition], holds: Iterable[Hold]) -> list
 
 
 def _paused(
-    conditions: Iterable[Condition], holds: Iterable[Hold], known: Situation
+    conditions: Iterable[Condition], holds: Iterable[Hold], known: Context
 ) -> Iterator[Hold]:
     """Yield the pauses of secrets whose state only tells of a failure, or of a rollback.
 
@@ -161,7 +161,7 @@ def _paused(
             yield Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
 
 
-def _unrecorded(known: Situation) -> tuple[Hold, ...]:
+def _unrecorded(known: Context) -> tuple[Hold, ...]:
     """Return the hold of all while the bridge that leads cannot write its evidence."""
     audit = known.swarm.audit
     if audit is None or not audit.holds:
@@ -172,7 +172,7 @@ def _unrecorded(known: Situation) -> tuple[Hold, ...]:
 def condition_of(
     target: Target,
     states: Iterable[ServiceState],
-    known: Situation,
+    known: Context,
     without: Iterable[ServiceCondition],
     notice: Hold | None,
 ) -> Condition:
@@ -214,7 +214,9 @@ def condition_of(
     )
 
 
-def _unused(mirrors: Sequence[Mirror], services: Iterable[ServiceCondition]) -> tuple[int, ...]:
+def _unused(
+    mirrors: Sequence[SecretVersion], services: Iterable[ServiceCondition]
+) -> tuple[int, ...]:
     """Return the numbers of versions whose value may be retired, the oldest first.
 
     None may while a service fails: the version before may be the way back.
@@ -282,13 +284,13 @@ def _created(running: Identity | None) -> float | None:
     return created_at(running) if running else None
 
 
-def unmapped(known: Situation) -> list[Condition]:
+def unmapped(known: Context) -> list[Condition]:
     """Return the names that we mirrored and that the configuration no longer has; they are kept."""
     found = sorted(known.unmapped.items())
     return [_unmapped(name, mirrors, known) for name, mirrors in found]
 
 
-def _unmapped(name: str, mirrors: Sequence[Mirror], known: Situation) -> Condition:
+def _unmapped(name: str, mirrors: Sequence[SecretVersion], known: Context) -> Condition:
     running = oldest_running(mirrors, known.world)
     why = "it is no longer in the configuration"
     used = any(mirror.id in known.swarm.services_by_secret for mirror in mirrors)

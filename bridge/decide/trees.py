@@ -20,14 +20,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
-from bridge.model.conditions import Hold
-from bridge.model.desired import Desired, DesiredSecret, Tree
-from bridge.model.names import MAX_NAME, is_valid_name
+from bridge.model.configuration.desired import Desired, DesiredSecret, Tree
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import NOT_YET, Document, PathList, Unreadable, VaultView
-from bridge.model.world import World
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import NOT_YET, Document, PathList, Unreadable, VaultView
+from bridge.model.versions.names import MAX_NAME, is_valid_name
+from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True)

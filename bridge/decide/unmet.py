@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from bridge.decide.situation import Situation
-from bridge.model.conditions import Condition, Hold, ServiceCondition
-from bridge.model.desired import AskedBy
+from bridge.decide.context import Context
+from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Reason, State
 
 
 def services_without(
-    holds: Iterable[Hold], known: Situation
+    holds: Iterable[Hold], known: Context
 ) -> dict[str, Sequence[ServiceCondition]]:
     """Return the conditions of services that do not get what is asked for, by secret's name.
 
@@ -37,7 +37,7 @@ def services_without(
     return found
 
 
-def notices_of(names: Iterable[str], known: Situation) -> dict[str, Hold]:
+def notices_of(names: Iterable[str], known: Context) -> dict[str, Hold]:
     """Return what is wrong with a path that would have the name of a secret that there is."""
     secrets = set(names)
     return {
@@ -46,7 +46,7 @@ def notices_of(names: Iterable[str], known: Situation) -> dict[str, Hold]:
 
 
 def no_secrets(
-    names: Iterable[str], without: Mapping[str, Sequence[ServiceCondition]], known: Situation
+    names: Iterable[str], without: Mapping[str, Sequence[ServiceCondition]], known: Context
 ) -> Iterator[Condition]:
     """Yield a condition for each tree, path and label from which there is no secret.
 

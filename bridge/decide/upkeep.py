@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.services.limits import approvals_over
 from bridge.decide.services.move import Services
 from bridge.decide.services.records import blocks_over, commands_over, good_mark, records_over
 from bridge.decide.services.state import ServiceState
-from bridge.decide.situation import Situation
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.marks import gone_marks, outlived_marks, unused_marks
 from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Chain, NoteState
-from bridge.model.labels import REFUSED
+from bridge.model.cycle.actions import Chain, NoteState
 from bridge.model.reasons import Reason
-from bridge.model.vault_view import KvDocument
+from bridge.model.vault.view import KvDocument
+from bridge.model.versions.labels import REFUSED
 
 
-def keep_up(versions: Versions, services: Services, known: Situation) -> Decision:
+def keep_up(versions: Versions, services: Services, known: Context) -> Decision:
     """Return what is written down and removed, for each name and for those no longer configured."""
     over = Decision(chains=(*let_go(known), *gone_marks(known.instance, known.swarm)))
     each = (
@@ -32,7 +32,7 @@ def keep_up(versions: Versions, services: Services, known: Situation) -> Decisio
 
 
 def _of_name(
-    target: Target, states: Sequence[ServiceState], known: Situation, *, frozen: bool
+    target: Target, states: Sequence[ServiceState], known: Context, *, frozen: bool
 ) -> Decision:
     """Return what is written down and removed for one name.
 
@@ -55,7 +55,7 @@ def _of_name(
     return Decision(chains=chains, wake=(*pruning.wake, *_deletions(target, known)))
 
 
-def _verdicts(target: Target, known: Situation) -> tuple[Chain, ...]:
+def _verdicts(target: Target, known: Context) -> tuple[Chain, ...]:
     """Return the note that keeps a refusal in the swarm, or drops one that is over.
 
     A fresh process must know what was refused: it would read the value again else.
@@ -79,7 +79,7 @@ def _verdicts(target: Target, known: Situation) -> tuple[Chain, ...]:
     return ()
 
 
-def _deletions(target: Target, known: Situation) -> list[float]:
+def _deletions(target: Target, known: Context) -> list[float]:
     """Return when versions end by themselves (``delete_version_after``)."""
     document = known.vault.at(target.secret.source)
     if not isinstance(document, KvDocument):

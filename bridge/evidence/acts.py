@@ -11,29 +11,29 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.model.actions import (
+from bridge.model.cycle.actions import (
     Action,
     Annotate,
     CreateSecret,
     MintGeneration,
     TendGeneration,
 )
-from bridge.model.asked_in_vault import Request
-from bridge.model.events import Event
-from bridge.model.identity import Identity
-from bridge.model.labels import ASIDE, END_ASKED, REQUESTED, origin_of
-from bridge.model.memory import Outcome, Result
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.renewals import is_renewal
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.renewals import is_renewal
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import instant, timestamp
-from bridge.model.vault_view import KvDocument
-from bridge.model.wishes import Approval, Wish
-from bridge.model.world import World
-from bridge.report.facts import Fact, facts_of
-from bridge.report.journal import event_of
+from bridge.model.reporting.events import Event
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Approval, OperatorRequest
+from bridge.model.stored.rotation_request import Request
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import instant, timestamp
+from bridge.model.vault.view import KvDocument
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import ASIDE, END_ASKED, REQUESTED, origin_of
+from bridge.report.log.actions import event_of
+from bridge.report.log.facts import Fact, facts_of
 
 Body = dict[str, Any]
 
@@ -141,7 +141,7 @@ def _tells_tasks(action: Action) -> bool:
 
 
 def _asked_by(
-    action: Action, fact: Fact, mirrors: tuple[Mirror, ...], world: World
+    action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object]:
     """Return who asked for an act: an operator, a version in Vault, a time, or the bridge."""
     operator = _operator(action, fact, mirrors, world.swarm)
@@ -159,7 +159,7 @@ def _asked_by(
 
 
 def _operator(
-    action: Action, fact: Fact, mirrors: tuple[Mirror, ...], view: SwarmView
+    action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...], view: SwarmView
 ) -> Mapping[str, object] | None:
     """Return the operator whose command an act carries out or follows from; None if there is none.
 
@@ -188,7 +188,7 @@ def _operator(
     return _by_hand(action)  # 6
 
 
-def _command(fact: Fact, mirrors: tuple[Mirror, ...]) -> Wish | None:
+def _command(fact: Fact, mirrors: tuple[SecretVersion, ...]) -> OperatorRequest | None:
     """Return the command by which services go to a version, or leave a newer one."""
     for mirror in mirrors:
         if mirror.docker_name == fact.docker_secret and mirror.asked:
@@ -198,14 +198,16 @@ def _command(fact: Fact, mirrors: tuple[Mirror, ...]) -> Wish | None:
     return None
 
 
-def _end_asked(action: Action, fact: Fact, mirrors: tuple[Mirror, ...]) -> Wish | None:
+def _end_asked(
+    action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...]
+) -> OperatorRequest | None:
     """Return the command by which a credential ends at once, also where this act notes it."""
     if isinstance(action, Annotate) and END_ASKED in action.put:
-        return Wish.read(action.put[END_ASKED])
+        return OperatorRequest.read(action.put[END_ASKED])
     return next((m.end_asked for m in mirrors if m.docker_name == fact.docker_secret), None)
 
 
-def _request(action: Action, fact: Fact, mirrors: tuple[Mirror, ...]) -> Request | None:
+def _request(action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...]) -> Request | None:
     """Return the version of ``lease.rotate_on`` that an act answers or follows from, if any."""
     if isinstance(action, MintGeneration):
         return Request.read(action.labels.get(REQUESTED, ""))
@@ -214,20 +216,20 @@ def _request(action: Action, fact: Fact, mirrors: tuple[Mirror, ...]) -> Request
     return next((m.requested for m in mirrors if m.docker_name == fact.docker_secret), None)
 
 
-def _withdrawal(mirror: Mirror) -> SetAside | None:
+def _withdrawal(mirror: SecretVersion) -> Quarantine | None:
     """Return the mark with which an operator set a version aside for all services."""
     mark = mirror.asides.get("")
     return mark if mark and mark.by == By.OPERATOR else None
 
 
-def _by_rollback(mirror: Mirror, mark: SetAside) -> Mapping[str, object]:
+def _by_rollback(mirror: SecretVersion, mark: Quarantine) -> Mapping[str, object]:
     return by_wish(mirror.asked) if mirror.asked else _by("rollback", "", mark.why, mark.at)
 
 
 def _by_hand(action: Action) -> Mapping[str, object] | None:
     if not isinstance(action, Annotate) or action.reason != Reason.SET_ASIDE:
         return None
-    marks = (SetAside.read(text) for label, text in action.put.items() if _is_of_one(label))
+    marks = (Quarantine.read(text) for label, text in action.put.items() if _is_of_one(label))
     mark = next((mark for mark in marks if mark.by == By.OPERATOR), None)
     return _by("docker service rollback", "", "", mark.at) if mark else None
 
@@ -237,7 +239,7 @@ def _is_of_one(label: str) -> bool:
 
 
 def _approved_by(
-    fact: Fact, mirrors: tuple[Mirror, ...], world: World
+    fact: Fact, mirrors: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object] | None:
     """Return who approved a roll to more services than ``limits`` allow, if anybody did."""
     approval = world.swarm.approvals.get(fact.secret)
@@ -245,7 +247,7 @@ def _approved_by(
     return by_approval(approval) if approval and to and approval.covers(to.identity) else None
 
 
-def _identity(action: Action, fact: Fact, mirrors: tuple[Mirror, ...]) -> Identity | None:
+def _identity(action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...]) -> Identity | None:
     if isinstance(action, CreateSecret):
         return action.identity
     if isinstance(action, MintGeneration):
@@ -289,7 +291,7 @@ def _created(action: Action) -> str:
     return origin.identity.created if origin else ""
 
 
-def by_wish(wish: Wish) -> Mapping[str, object]:
+def by_wish(wish: OperatorRequest) -> Mapping[str, object]:
     """Return an operator's wish in the words of a record."""
     return _by(str(wish.do), wish.by, wish.why, wish.at)
 
@@ -305,7 +307,7 @@ def _by(command: str, name: str, reason: str, at: str) -> Mapping[str, object]:
     return {key: value for key, value in found.items() if value}
 
 
-def tasks_of(name: str, mirrors: tuple[Mirror, ...], view: SwarmView) -> list[Body]:
+def tasks_of(name: str, mirrors: tuple[SecretVersion, ...], view: SwarmView) -> list[Body]:
     """Return how many tasks have which version on which node.
 
     Args:

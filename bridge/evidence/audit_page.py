@@ -13,10 +13,9 @@ from bridge.evidence.both_valid import Window
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
 from bridge.evidence.reading import Wanted
-from bridge.model.spans import duration_text
-from bridge.model.timestamps import known_moment, timestamp
-from bridge.model.vault_view import writer_of
-from bridge.report.rows import few
+from bridge.model.text.times import duration_text, known_moment, timestamp
+from bridge.model.vault.view import writer_of
+from bridge.report.terminal.rows import few
 
 COLUMNS = (
     "seq",

@@ -19,15 +19,15 @@ from bridge.evidence.acts import Author, Body, acts_of, asked
 from bridge.evidence.append_only import AppendOnly
 from bridge.evidence.by_others import ByOthers
 from bridge.evidence.chain import SIGNED, Record, canonical, hash_of, head_after, linked
-from bridge.model.audit_head import AUDIT, AuditHead
-from bridge.model.conditions import Hold
-from bridge.model.events import Event
-from bridge.model.memory import Outcome
-from bridge.model.plan import Plan
+from bridge.model.configuration.settings import AuditSettings, TransitKey
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Outcome
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.renewals import is_written, renews
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.renewals import is_written, renews
-from bridge.model.settings import AuditSettings, TransitKey
-from bridge.model.world import World
+from bridge.model.reporting.events import Event
+from bridge.model.stored.audit_head import AUDIT, AuditHead
 
 MOST_PENDING = 10_000
 """Most records that wait for a full disk; beyond that, the oldest are only in the log."""

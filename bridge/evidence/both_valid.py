@@ -14,8 +14,8 @@ from math import inf
 
 from bridge.evidence.chain import Record
 from bridge.evidence.reading import moment_of
-from bridge.model.events import Event
 from bridge.model.reasons import Reason
+from bridge.model.reporting.events import Event
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
 _ENDS = frozenset((Event.CREDENTIAL_ENDED, Event.LEASE_REVOKED))

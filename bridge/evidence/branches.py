@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from bridge.model.audit_head import AuditHead
-from bridge.model.events import Event
+from bridge.model.reporting.events import Event
+from bridge.model.stored.audit_head import AuditHead
 
 Placed = tuple[str, Mapping[str, Any]]
 """File and line of a record, and the record."""

@@ -14,14 +14,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from bridge.evidence.acts import Author, Body, tasks_of
-from bridge.model.actions import RollService
-from bridge.model.events import Event
-from bridge.model.memory import Outcome, Result
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.service import Service, UpdateState
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import known_moment, moment
+from bridge.model.reporting.events import Event
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import known_moment, moment
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
 
@@ -29,7 +29,7 @@ _ROLLBACKS = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUSED, UpdateState.ROLLBACK_COMPLETED)
 )
 
-_Held = Mapping[str, Mirror]
+_Held = Mapping[str, SecretVersion]
 """The version that a service has of each secret, by the secret's name."""
 
 
@@ -39,8 +39,8 @@ class _Move:
 
     secret: str
     service: Service
-    left: Mirror | None
-    to: Mirror | None
+    left: SecretVersion | None
+    to: SecretVersion | None
 
 
 class ByOthers:
@@ -173,7 +173,7 @@ def _between(
 def _while_away(view: SwarmView, instance: str, since: float) -> Iterator[_Move]:
     """Yield what differs from the last rolls by a bridge, of services written since a time."""
     written = {service.id: service for service in view.services if service.written > since}
-    given: defaultdict[str, dict[str, Mirror]] = defaultdict(dict)
+    given: defaultdict[str, dict[str, SecretVersion]] = defaultdict(dict)
     for mirror in view.mirrors if written else ():
         if mirror.instance != instance:
             continue
@@ -185,7 +185,7 @@ def _while_away(view: SwarmView, instance: str, since: float) -> Iterator[_Move]
         yield from _changes(service, given[service.id], _held(service, view, instance))
 
 
-def _rolled_at(mirror: Mirror, service_id: str) -> float:
+def _rolled_at(mirror: SecretVersion, service_id: str) -> float:
     return moment(mirror.records[service_id].at)
 
 
@@ -204,14 +204,14 @@ def _held(service: Service, view: SwarmView, instance: str) -> _Held:
     return {mirror.secret: mirror for mirror in found if mirror and mirror.instance == instance}
 
 
-def _others_run(service: Service, to: Mirror, view: SwarmView) -> bool:
+def _others_run(service: Service, to: SecretVersion, view: SwarmView) -> bool:
     """Return whether a live task of a service has another version of the secret."""
     others = {m.id for m in view.mirrors_of(to.instance, to.secret) if m.id != to.id}
     tasks = view.tasks_by_service.get(service.id, ())
     return any(task.live and not task.ghost and task.secret_ids & others for task in tasks)
 
 
-def _is_unused(mirrors: Iterable[Mirror], view: SwarmView) -> bool | None:
+def _is_unused(mirrors: Iterable[SecretVersion], view: SwarmView) -> bool | None:
     """Return whether no service has any of a secret's versions; None for no, as in a record."""
     unsure = view.blind or view.torn
     return not (unsure or any(m.id in view.services_by_secret for m in mirrors)) or None

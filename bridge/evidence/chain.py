@@ -15,7 +15,7 @@ from typing import Any
 import rfc8785
 
 from bridge.evidence.branches import parted
-from bridge.model.audit_head import START, AuditHead
+from bridge.model.stored.audit_head import START, AuditHead
 
 Record = Mapping[str, Any]
 

@@ -12,9 +12,9 @@ from typing import TypeVar
 from bridge.evidence.both_valid import Window, in_use_after, windows_of
 from bridge.evidence.chain import Record
 from bridge.evidence.reading import moment_of
-from bridge.model.events import Event
-from bridge.model.timestamps import known_moment
-from bridge.model.wishes import Do
+from bridge.model.reporting.events import Event
+from bridge.model.stored.requests import Do
+from bridge.model.text.times import known_moment
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any
 
 from bridge.evidence.chain import Line, Record, Unread, is_intact
-from bridge.model.timestamps import instant
+from bridge.model.text.times import instant
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 """Marks a record in any wrapping, also as a string in a log shipper's JSON."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from bridge.model.spans import UNITS, duration_text
+from bridge.model.text.times import UNITS, duration_text
 
 __all__ = ["UNITS", "duration", "duration_text"]
 

@@ -15,9 +15,9 @@ from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from bridge.keys.durations import UNITS, duration
 from bridge.keys.written import WrittenInt
-from bridge.model.file_spelling import read_mode, read_owner, read_target
-from bridge.model.names import MAX_INSTANCE, MAX_NAME, is_valid_name
-from bridge.model.settings import SshAddress, listen_address
+from bridge.model.configuration.settings import SshAddress, listen_address
+from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
+from bridge.model.versions.names import MAX_INSTANCE, MAX_NAME, is_valid_name
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
 

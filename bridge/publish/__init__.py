@@ -10,12 +10,12 @@ from collections.abc import Iterable
 from typing import Any, Protocol
 
 from bridge.config import Configuration
-from bridge.logs import where
-from bridge.model.cycle_report import CycleReport
-from bridge.model.events import Event
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reporting.events import Event
+from bridge.runtime.logs import where
 
 
-class Outlet(Protocol):
+class Sink(Protocol):
     """One way to observe a bridge from outside."""
 
     @property
@@ -44,7 +44,7 @@ class Publishing:
         log: A structlog logger.
     """
 
-    def __init__(self, outlets: Iterable[Outlet], log: Any) -> None:
+    def __init__(self, outlets: Iterable[Sink], log: Any) -> None:
         self._outlets = tuple(outlets)
         self._log = log
         self._failing: set[str] = set()
@@ -75,7 +75,7 @@ class Publishing:
             except Exception as error:  # noqa: BLE001 - as in `publish`
                 self._report(outlet, error)
 
-    def _report(self, outlet: Outlet, error: Exception) -> None:
+    def _report(self, outlet: Sink, error: Exception) -> None:
         """Log a failure, once until the outlet works again."""
         if outlet.name not in self._failing:
             self._failing.add(outlet.name)

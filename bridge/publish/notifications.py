@@ -1,7 +1,7 @@
 """Notifies people of changes by mail, chat, pager or webhook.
 
-``report/notices`` decides what to send. Each receiver has a thread of its own, so one that hangs
-delays neither another one nor a cycle. Its queue has a limit, and it retries.
+``report/notifications`` decides what to send. Each receiver has its own thread, so a hanging
+receiver delays neither another nor a cycle. Its queue has a limit, and it retries.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ import tenacity
 
 from bridge.config import Configuration
 from bridge.errors import MessageRefused, NotDelivered
-from bridge.logs import where
-from bridge.model.cycle_report import CycleReport
-from bridge.model.events import Event
-from bridge.model.notification import Message, Receiver
-from bridge.report.notices import KNOWS_NOTHING, ReceiverState, messages_of
-from bridge.report.troubles import facts_of
+from bridge.model.configuration.notification import Message, Receiver
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reporting.events import Event
+from bridge.report.notifications.problems import facts_of
+from bridge.report.notifications.routing import KNOWS_NOTHING, ReceiverState, messages_of
+from bridge.runtime.counters import Counters, Delivery
+from bridge.runtime.logs import where
 from bridge.servers.receiver import send
-from bridge.tally import Delivery, Tally
 
 WAITING = 100
 """Most messages that wait for one receiver; beyond that, the newest is dropped."""
@@ -56,7 +56,7 @@ class Courier:
     def __init__(
         self,
         receiver: Receiver,
-        counts: Tally[Delivery],
+        counts: Counters[Delivery],
         log: Any,
         deliver: Deliver = send,
         pauses: tenacity.wait.wait_base = PAUSES,
@@ -160,7 +160,7 @@ class Notifications:
 
     name = "notifications"
 
-    def __init__(self, log: Any, counts: Tally[Delivery], deliver: Deliver = send) -> None:
+    def __init__(self, log: Any, counts: Counters[Delivery], deliver: Deliver = send) -> None:
         self._log = log
         self._counts = counts
         self._deliver = deliver

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bridge.report.answers import Page
-from bridge.report.metrics import Metrics
-from bridge.report.page.html_page import status_page
-from bridge.report.probes import leader, livez, readyz, status
+from bridge.report.http.answers import Page
+from bridge.report.http.probes import leader, livez, readyz, status
+from bridge.report.metrics.exporter import Metrics
+from bridge.report.page.render import status_page
 
 PUBLIC = frozenset(("/leader",))
 """Paths that need no token, so that a load balancer need not hold it."""

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Any
 
 from bridge.config import Configuration
 from bridge.errors import BridgeError
-from bridge.logs import where
-from bridge.model.cycle_report import CycleReport
-from bridge.model.events import Event
-from bridge.model.settings import HttpSettings
-from bridge.pulse import Pulse
+from bridge.health.heartbeat import Heartbeat
+from bridge.model.configuration.settings import HttpSettings
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reporting.events import Event
+from bridge.runtime.logs import where
 
 if TYPE_CHECKING:
     from bridge.publish.web_server import WebServer
-    from bridge.report.answers import Answer, Page
-    from bridge.report.metrics import Metrics
+    from bridge.report.http.answers import Answer, Page
+    from bridge.report.metrics.exporter import Metrics
 
 RETRY = 5.0
 """Seconds before it tries again to listen, if the port is taken or a file cannot be used."""
@@ -38,7 +38,7 @@ class Web:
 
     name = "http"
 
-    def __init__(self, pulse: Pulse, log: Any) -> None:
+    def __init__(self, pulse: Heartbeat, log: Any) -> None:
         self._pulse = pulse
         self._log = log
         self._configuration: Configuration | None = None
@@ -57,7 +57,7 @@ class Web:
         if settings is not None:
             # Only where it is asked for is any of it imported.
             from bridge.publish.routes import pages  # noqa: PLC0415
-            from bridge.report.metrics import Metrics  # noqa: PLC0415
+            from bridge.report.metrics.exporter import Metrics  # noqa: PLC0415
 
             self._metrics = self._metrics or Metrics()
             self._listening = _Listening(settings, self, pages(self._metrics), self._log)
@@ -88,7 +88,7 @@ class Web:
             query: What follows the ``?`` in the address that was asked for.
             accept: The header of that name of the request.
         """
-        from bridge.report.answers import Known  # noqa: PLC0415 - as above
+        from bridge.report.http.answers import Known  # noqa: PLC0415 - as above
 
         configuration = self._configuration
         if configuration is None:
@@ -147,8 +147,8 @@ class _Listening:
 
     def _listen(self) -> None:
         """Listen until it is over. Raises ``OSError`` and ``BridgeError`` where that cannot be."""
-        from bridge.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.host_names import is_our_name  # noqa: PLC0415
+        from bridge.publish.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
 
@@ -217,7 +217,7 @@ def _resolved(host: str, port: int) -> tuple[socket.AddressFamily, tuple[str, in
 
 
 def _denied() -> Answer:
-    from bridge.report.answers import Answer  # noqa: PLC0415 - as above
+    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
 
     words = "a token is needed, see `http.token_file`\n"
     # One header each: Chromium takes what follows a comma for a part of the first scheme.
@@ -227,13 +227,13 @@ def _denied() -> Answer:
 
 
 def _misdirected() -> Answer:
-    from bridge.report.answers import Answer  # noqa: PLC0415 - as above
+    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
 
     words = "ask by an address, by localhost or by the name in `http.listen`, or set"
     return Answer.of_text(f"{words} `http.token_file`: any other name may be that of a site", 421)
 
 
 def _missing() -> Answer:
-    from bridge.report.answers import Answer  # noqa: PLC0415 - as above
+    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
 
     return Answer.of_text("there is nothing here", 404)

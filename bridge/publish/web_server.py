@@ -24,9 +24,9 @@ from typing import Any, cast
 import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from bridge.logs import where
-from bridge.model.events import Event
-from bridge.report.answers import Answer
+from bridge.model.reporting.events import Event
+from bridge.report.http.answers import Answer
+from bridge.runtime.logs import where
 
 PLACES = 64
 """Connections that may be open at the same time. A scrape takes one for some milliseconds."""

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from importlib import resources
 
-from bridge.model.conditions import Condition
+from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^\| `(\w+)` \| .+ \| (.+) \|$", re.MULTILINE)

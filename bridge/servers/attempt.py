@@ -10,7 +10,7 @@ import threading
 
 import requests
 
-from bridge.model.probe import Probe
+from bridge.model.configuration.probe import Probe
 from bridge.servers.tls import TlsAdapter, client_context, tls_reason
 
 

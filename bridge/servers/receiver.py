@@ -18,8 +18,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from bridge.errors import MessageRefused, NotDelivered
-from bridge.model.notification import Message, Receiver, Topic
-from bridge.model.settings import is_loopback
+from bridge.model.configuration.notification import Message, Receiver, Topic
+from bridge.model.configuration.settings import is_loopback
 from bridge.runtime.text_files import read_text
 
 _COMMON = """

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bridge.errors import NameTaken, OutOfSequence
-from bridge.model.labels import PREFIX, TROUBLE
-from bridge.model.names import state_config_name
-from bridge.model.state_size import within_limits
-from bridge.model.verdicts import Refusal
+from bridge.model.stored.state_size import within_limits
+from bridge.model.stored.verdicts import Refusal
+from bridge.model.versions.labels import PREFIX, TROUBLE
+from bridge.model.versions.names import state_config_name
 from bridge.servers.swarm import Swarm
 
 _TRIES = 5

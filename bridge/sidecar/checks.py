@@ -11,9 +11,9 @@ from urllib.parse import urlsplit
 from bridge.config.include import read_whole
 from bridge.config.yaml_file import read_any
 from bridge.errors import Exit
-from bridge.model.findings import Finding, Level
-from bridge.model.settings import is_loopback
-from bridge.report.first_config import HTTP
+from bridge.model.configuration.settings import is_loopback
+from bridge.model.reporting.findings import Finding, Level
+from bridge.report.setup.first_config import HTTP
 from bridge.runtime.text_files import decode
 from bridge.sidecar.deployment import CONFIG, Deployment
 from bridge.sidecar.engine import container_of

@@ -14,9 +14,9 @@ from bridge.config.include import read_whole
 from bridge.config.one_file import one_file, written
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, Problem
-from bridge.model.labels import origin_of
-from bridge.report.engine_policy import haproxy
-from bridge.report.first_config import MOUNTED
+from bridge.model.versions.labels import origin_of
+from bridge.report.policy.engine import haproxy
+from bridge.report.setup.first_config import MOUNTED
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import Engine, Json, container_spec, mounted_secrets, secret_path

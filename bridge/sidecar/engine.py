@@ -15,9 +15,9 @@ import requests
 from docker.utils import parse_repository_tag
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
-from bridge.model.leadership import Holder, lease_config_name
-from bridge.model.service import STACK
-from bridge.report.first_config import MOUNTED
+from bridge.model.cycle.leadership import Holder, lease_config_name
+from bridge.model.swarm.service import STACK
+from bridge.report.setup.first_config import MOUNTED
 
 Json = dict[str, Any]
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from bridge.errors import BridgeError, Exit, SwarmUnreachable
-from bridge.model.leadership import Holder
+from bridge.model.cycle.leadership import Holder
 from bridge.sidecar.deployment import CONFIG, IMAGE_ID, Deployment
 from bridge.sidecar.engine import Engine, Json, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from bridge.model.source import Source
-from bridge.model.vault_view import Document
+from bridge.model.vault.view import Document
+from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True, order=True)

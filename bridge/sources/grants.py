@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from bridge.errors import Exit, VaultError, VaultRefused
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.rule import Rule
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.vault.policy_rule import Rule
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault

@@ -3,7 +3,7 @@
 A kind is a folder beside this file, with two modules:
 
 ``source.py``
-    A frozen dataclass that is a ``bridge.model.source.Source``. It writes and reads its label, and
+    A frozen dataclass that is a ``Source``. It writes and reads its label, and
     answers the questions of the decisions: which version is current, what happened to a credential,
     which role is next. It is pure.
 ``kind.py``
@@ -41,16 +41,16 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from bridge.keys.base import Model
-from bridge.model.actions import MintGeneration
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding
-from bridge.model.identity import Identity
-from bridge.model.leased import Leased
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.vault_view import Document
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.reporting.findings import Finding
+from bridge.model.stored.leased import Leased
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.vault.view import Document
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Source
 from bridge.sources.folder import Apart, Folder, Unit
-from bridge.sources.mistakes import Mistakes
+from bridge.sources.validation import Mistakes
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault

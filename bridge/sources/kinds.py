@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 from bridge.sources.database.kind import Database
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv

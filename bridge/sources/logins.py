@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterable, Iterator
 
 from bridge.errors import ContentRefused, Exit
-from bridge.model.desired import Desired, DesiredSecret
-from bridge.model.findings import Finding, Level
-from bridge.model.source import Source
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.versions.source import Source
 
 _COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
 _TERMINATES = re.compile(r"(\b|_)(kill|terminate|disconnect)", re.IGNORECASE)

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from math import ceil, inf
 
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 from bridge.sources.folder import Apart, Folder, Unit
 from bridge.sources.kinds import kind_of
 

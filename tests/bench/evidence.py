@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 
 from bridge.evidence.chain import head_after, linked
-from bridge.model.audit_head import AuditHead
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.audit_head import AuditHead
+from bridge.model.text.times import timestamp
 from tests.bench.figures import ROOT, Figure, print_table
 
 

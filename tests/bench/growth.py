@@ -15,14 +15,14 @@ import tracemalloc
 from collections.abc import Iterator
 from typing import Any, cast
 
-from bridge import logs
-from bridge.clock import Clock as TwoClocks
 from bridge.config import Configuration
-from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.reconcile import Reconciler
+from bridge.loop.reconcile import Reconciler
+from bridge.loop.wiring import Wiring
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.runtime import logs
+from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.wiring import Wiring
 from tests.bench.figures import ROOT, Figure, print_table
 from tests.support.builders import PATH, desired_of
 from tests.support.fakes import Clock, FakeSwarm, FakeVault

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bridge.model.desired import Desired
-from bridge.model.labels import GOOD, UNUSED
-from bridge.model.timestamps import timestamp
-from bridge.model.world import World
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.world import World
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import GOOD, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

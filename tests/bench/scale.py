@@ -20,9 +20,9 @@ import yaml
 from bridge.config import load
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.desired import Desired
-from bridge.model.memory import Memory
-from bridge.model.world import World
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
 from tests.bench.figures import Child, Figure, least_cpu, print_table
 from tests.bench.large import Size, swarm_of
 from tests.bench.stubs import EngineStub, VaultStub, configuration

@@ -12,7 +12,7 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from bridge.model.timestamps import instant
+from bridge.model.text.times import instant
 from tests.bench.figures import Figure, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration

@@ -25,10 +25,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.config import load
-from bridge.loop import Loop
+from bridge.loop.controller import Loop
+from bridge.loop.reconcile import Step
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import instant
-from bridge.reconcile import Step
+from bridge.model.text.times import instant
 from tests.bench.figures import Figure
 from tests.support.lab import Lab
 from tests.support.processes import RunDirectory, eventually

@@ -83,8 +83,8 @@ def test_what_is_needed_is_seen(config: str) -> None:
 _OUTLETS = """\
 import sys
 from bridge.config import load
-from bridge.publish.outlets import outlets
-from bridge.pulse import Pulse
+from bridge.publish.sinks import outlets
+from bridge.health.heartbeat import Pulse
 for outlet in outlets(Pulse(), None):
     outlet.configure(load(sys.argv[1], {}))
 print(*sorted({name.partition(".")[0] for name in sys.modules}))

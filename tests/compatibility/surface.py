@@ -9,15 +9,15 @@ import inspect
 from unittest.mock import Mock
 
 import click
+from bridge.model.events import Event
+from bridge.report.log_schema import log_schema
 
 from bridge.cli import all_commands, cli
 from bridge.config.editor_schema import json_schema
 from bridge.errors import Exit
-from bridge.model.events import Event
 from bridge.model.reasons import Reason, State
 from bridge.publish.routes import pages
 from bridge.report import metric_list
-from bridge.report.log_schema import log_schema
 
 _PACKAGES = ("config", "check", "keys.durations", "servers.vault", "servers.swarm")
 _NAMES = """

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from bridge.config import load
-from bridge.model.plan_file import PlanFile
+from bridge.model.cycle.plan_file import PlanFile
 from tests.compatibility.stored import values_of, view_of
 from tests.compatibility.story import json_keys
 from tests.compatibility.surface import surface

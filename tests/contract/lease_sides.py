@@ -11,9 +11,9 @@ from typing import cast
 
 import requests
 
-from bridge.model.leased import Life
-from bridge.model.settings import AppRole, Custody, VaultSettings
-from bridge.observe_vault import read_life
+from bridge.model.configuration.settings import AppRole, Custody, VaultSettings
+from bridge.model.stored.leased import Life
+from bridge.observe.vault.read import read_life
 from bridge.servers.vault import Issued, Leases, Vault
 from bridge.sources.database.source import DatabaseRole
 from tests.support.database import Database

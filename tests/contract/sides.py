@@ -19,8 +19,8 @@ from typing import Any, cast
 from docker.errors import APIError, NotFound
 
 from bridge.errors import OutOfSequence, SwarmRefused
+from bridge.model.configuration.settings import DockerSettings, TokenFile, VaultSettings
 from bridge.model.content.payload import Concealed
-from bridge.model.settings import DockerSettings, TokenFile, VaultSettings
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from bridge.errors import SwarmRefused
-from bridge.model.timestamps import instant
+from bridge.model.text.times import instant
 from tests.contract.sides import SwarmSide, over
 from tests.support.fakes import FIRST, LATE, POISON
 

@@ -9,10 +9,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import TokenFile, VaultSettings
-from bridge.model.vault_view import KvDocument, Unreadable
-from bridge.observe_vault import look_at
+from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.observe.vault.read import look_at
 from bridge.servers.vault import Vault
 from bridge.sources.folder import Apart, Unit
 from bridge.sources.kv.source import KvPath

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import instant
+from bridge.model.text.times import instant
 from tests.contract.sides import VaultSide
 
 

@@ -13,9 +13,9 @@ from typing import Any, ClassVar
 import pytest
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import AppRole, Auth, Custody, TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import AppRole, Auth, Custody, TokenFile, VaultSettings
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from tests.support.answers import Answers, Reply, Request, answers

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from bridge.errors import DatabaseUnreachable, VaultError, VaultRefused, VaultUnreachable
-from bridge.model.settings import Custody
+from bridge.model.configuration.settings import Custody
 from bridge.sources.database.source import DatabaseRole
 from tests.contract.test_vault_answers import PATH, always, approle, granted, session
 from tests.support.answers import Reply, answers

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
-from bridge.model.identity import Identity
+from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import TokenFile, VaultSettings
-from bridge.model.vault_view import KvDocument
+from bridge.model.vault.view import KvDocument
+from bridge.model.versions.identity import Identity
 from bridge.servers.vault import Vault
 from bridge.sources.kv.kind import read_document
 from bridge.sources.kv.source import KvPath

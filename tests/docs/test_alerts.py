@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from bridge.model.reasons import Reason, State
-from bridge.report.metric_list import METRICS, PREFIX, Kind
+from bridge.report.metrics.definitions import METRICS, PREFIX, Kind
 from tests.support.lab import ROOT
 from tests.support.prometheus import ALERTS, DASHBOARD, dashboard_queries, promtool
 

@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from bridge.model import engine_rights as rights
-from bridge.model.engine_rights import RIGHTS, Right
+from bridge.model.swarm import engine_rights as rights
+from bridge.model.swarm.engine_rights import RIGHTS, Right
 from tests.support.haproxy import FilteringProxy
 from tests.support.lab import Lab
 from tests.support.processes import eventually

@@ -6,9 +6,9 @@ from contextlib import closing
 
 import pytest
 
-from bridge import cadence
 from bridge.config import load
-from bridge.loop import Loop
+from bridge.decide import cadence
+from bridge.loop.controller import Loop
 from tests.support.lab import Lab
 from tests.support.processes import PATIENCE
 

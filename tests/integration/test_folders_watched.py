@@ -10,12 +10,12 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from bridge.clock import Clock
-from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.model.vault_view import KvDocument
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.vault.view import KvDocument
+from bridge.observe.vault.watcher import VaultWatcher
+from bridge.runtime.clock import Clock
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from bridge.vault_watcher import VaultWatcher
 from tests.contract.sides import new_mount
 from tests.support.builders import desired_of, wanted
 from tests.support.lab import Lab

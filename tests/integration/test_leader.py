@@ -15,12 +15,12 @@ from dataclasses import replace
 import pytest
 
 from bridge.config import load
-from bridge.leader_lease import Lease, holder_of
-from bridge.loop import Loop
-from bridge.model.actions import MintGeneration
-from bridge.model.leadership import HOLDER, Holder, lease_config_name
-from bridge.model.memory import Result
-from bridge.model.settings import DockerSettings
+from bridge.leader.lease import Lease, holder_of
+from bridge.loop.controller import Loop
+from bridge.model.configuration.settings import DockerSettings
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.cycle.leadership import HOLDER, Holder, lease_config_name
+from bridge.model.cycle.memory import Result
 from bridge.servers.swarm import Swarm
 from tests.support.bridges import BridgeService
 from tests.support.lab import ALONE, Lab

@@ -13,8 +13,8 @@ from functools import partial
 import pytest
 
 from bridge.config import load
-from bridge.follow_wish import NotFollowed, follow
-from bridge.model.until import Until
+from bridge.model.stored.requests import Until
+from bridge.operate.follow import NotFollowed, follow
 from bridge.servers.swarm import Swarm
 from tests.support.inbox import WebInbox
 from tests.support.lab import ALONE, BridgeProcess, Lab

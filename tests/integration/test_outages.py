@@ -10,7 +10,7 @@ from typing import cast
 import pytest
 
 from bridge.decide import remember
-from bridge.loop import Loop
+from bridge.loop.controller import Loop
 from tests.support.cluster import VaultCluster
 from tests.support.inbox import HangingInbox, WebInbox
 from tests.support.lab import Lab

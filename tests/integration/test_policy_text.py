@@ -9,11 +9,11 @@ import pytest
 from hypothesis import assume, given, settings
 
 from bridge.config import load
-from bridge.model.findings import to_grant
-from bridge.model.rule import Rule
-from bridge.report.policy import commands, policy_hcl, policy_parts, rules_for, writes
-from bridge.report.policy_script import script
-from bridge.report.policy_text import NoPolicy, policy_text
+from bridge.model.reporting.findings import to_grant
+from bridge.model.vault.policy_rule import Rule
+from bridge.report.policy.hcl import NoPolicy, policy_text
+from bridge.report.policy.rules import commands, policy_hcl, policy_parts, rules_for, writes
+from bridge.report.policy.script import script
 from tests.docs.pages import tools
 from tests.support.texts import QUICK, TEXT
 from tests.support.vault import VaultServer

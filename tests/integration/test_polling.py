@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from bridge.config import load
-from bridge.model.settings import Trigger
+from bridge.model.configuration.settings import Trigger
 from bridge.observe.vault.trigger import TriggerReader
 from bridge.servers.vault import Vault
 from tests.support.processes import eventually

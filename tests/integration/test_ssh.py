@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from bridge.errors import BridgeError, SwarmUnreachable
+from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
-from bridge.model.settings import DockerSettings
 from bridge.servers.swarm import Swarm, connection, ssh
 from tests.support.lab import Lab
 from tests.support.processes import eventually, free_port

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from bridge.model.labels import ASIDE, GOOD
+from bridge.model.versions.labels import ASIDE, GOOD
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import Registry, debian, docker, import_bridge, import_haproxy, wheels

@@ -6,8 +6,8 @@ import pytest
 
 from bridge.config import load
 from bridge.errors import SwarmError
-from bridge.model.names import state_config_name
-from bridge.model.wishes import Pause, pause_label, read_pauses
+from bridge.model.stored.requests import Pause, pause_label, read_pauses
+from bridge.model.versions.names import state_config_name
 from bridge.servers.swarm import Swarm
 
 

@@ -15,11 +15,8 @@ import requests
 from bridge.cli.wait.follow import exit_code
 from bridge.cli.wait.reader import Reader
 from bridge.config import Configuration
-from bridge.model.cycle_report import CycleReport
-from bridge.model.desired import Content, Format, Tree
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import GOOD, labels_of
-from bridge.model.settings import (
+from bridge.model.configuration.desired import Content, Format, Tree
+from bridge.model.configuration.settings import (
     DockerSettings,
     Settings,
     StatusSettings,
@@ -27,10 +24,13 @@ from bridge.model.settings import (
     Trigger,
     VaultSettings,
 )
-from bridge.model.vault_view import PathList
+from bridge.model.cycle.report import CycleReport
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.vault.view import PathList
+from bridge.model.versions.labels import GOOD, labels_of
 from bridge.publish.vault_status import VaultStatus
 from bridge.publish.vault_status.writer import Writer
-from bridge.report.policy import policy_hcl
+from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
 from bridge.sources.kv.kind import read_document
 from bridge.sources.kv.source import KvPath, KvPrefix

@@ -13,9 +13,9 @@ from contextlib import contextmanager
 import pytest
 
 from bridge.config import load
-from bridge.leader_lease import holder_of
-from bridge.loop import Loop
-from bridge.model.settings import DockerSettings
+from bridge.leader.lease import holder_of
+from bridge.loop.controller import Loop
+from bridge.model.configuration.settings import DockerSettings
 from bridge.servers.swarm import Swarm
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import eventually

@@ -8,28 +8,28 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import ParamSpec, cast
 
-from bridge import logs
-from bridge.apply import Applier
-from bridge.clock import Clock as TwoClocks
+from bridge.apply.actions import Applier
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
 from bridge.errors import SwarmUnreachable
-from bridge.model.desired import Desired
-from bridge.model.labels import labels_by_service
-from bridge.model.memory import Memory, Outcome
-from bridge.model.plan import Plan
-from bridge.model.probe import Verification, Verified
-from bridge.model.renewals import is_written
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import NOT_YET
-from bridge.model.world import World
-from bridge.observe_swarm import look_at_swarm
-from bridge.observe_vault import look_at_generation, look_at_vault
-from bridge.report.journal import Journal
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.probe import Verification, Verified
+from bridge.model.cycle.memory import Memory, Outcome
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.renewals import is_written
+from bridge.model.cycle.world import World
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import NOT_YET
+from bridge.model.versions.labels import labels_by_service
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.watcher import SwarmWatch
+from bridge.observe.vault.read import look_at_generation, look_at_vault
+from bridge.report.log.actions import Journal
+from bridge.runtime import logs
+from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.units import Units
-from bridge.watch_swarm import SwarmWatch
 from tests.model.runs import tuples
 from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault
 
@@ -204,7 +204,7 @@ class Bench:
         self.cycle(replace(world, vault=replace(world.vault, paths=paths, asked=asked)))
 
     def seconds_pass(self, count: int, *, rest: int = 0) -> None:
-        """Let seconds pass, with cycles when a bridge that runs has them: see ``bridge.cadence``.
+        """Let seconds pass, with cycles when a bridge that runs has them: see ``cadence``.
 
         In the first second, and then as long as something is left to do or to wait for, when the
         swarm has changed, when the plan asks for it, and when Vault is to be looked at again.

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, cast
 
-from bridge.clock import Clock
 from bridge.config import Configuration
 from bridge.errors import AnswerLost, SwarmError
-from bridge.loop import Loop
-from bridge.model.labels import ACCESSOR
-from bridge.model.leadership import Holder, lease_config_name
+from bridge.loop.controller import Loop
+from bridge.model.cycle.leadership import Holder, lease_config_name
+from bridge.model.versions.labels import ACCESSOR
+from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from tests.support.fakes import FakeSwarm, FakeVault

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, VaultUnreachable
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -20,13 +20,13 @@ from bridge.model.desired import (
     Retain,
     Rollout,
 )
-from bridge.model.leased import custody_meta
-from bridge.model.memory import Memory
-from bridge.model.mirror import Mirror
-from bridge.model.plan import Plan
-from bridge.model.probe import Probe
-from bridge.model.world import World
-from bridge.operate import Operator, WishRefused
+from bridge.model.configuration.probe import Probe
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.stored.leased import custody_meta
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -143,14 +143,14 @@ class LeasedMachine(Promises):
             self.rotate("db", "", "")
         self.time_passes(12)
 
-    def credential(self, mirror: Mirror) -> Lease:
+    def credential(self, mirror: SecretVersion) -> Lease:
         """Return what Vault knows of the credential in a Docker secret."""
         assert mirror.leased
         if mirror.leased.lease:
             return self.leases.history[mirror.leased.lease]
         return self.vault.statics.history[mirror.identity.created]
 
-    def is_valid(self, mirror: Mirror) -> bool:
+    def is_valid(self, mirror: SecretVersion) -> bool:
         """Tell whether the database accepts the credential in a Docker secret."""
         self.vault.statics.settle()
         life = self.credential(mirror)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import cast
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -17,11 +17,11 @@ from bridge.model.desired import (
     Mapping,
     Retain,
     Rollout,
+    Waves,
 )
-from bridge.model.memory import Memory
-from bridge.model.probe import Probe
-from bridge.model.waves import Waves
-from bridge.operate import Operator, WishRefused
+from bridge.model.configuration.probe import Probe
+from bridge.model.cycle.memory import Memory
+from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LATE_ANSWERS

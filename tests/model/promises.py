@@ -8,10 +8,10 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from bridge.model.labels import GOOD, ROLL, WOKEN
-from bridge.model.memory import Memory
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
-from bridge.model.timestamps import moment
+from bridge.model.text.times import moment
+from bridge.model.versions.labels import GOOD, ROLL, WOKEN
 from tests.model.bench import Bench
 from tests.support.fakes import Json
 from tests.support.fakes.cluster import ended

@@ -9,9 +9,8 @@ import io
 
 import pytest
 
-from bridge import logs
 from bridge.config import Configuration
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -22,8 +21,9 @@ from bridge.model.desired import (
     Retain,
     Rollout,
 )
-from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.observe_swarm import look_at_swarm
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.runtime import logs
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Verdicts

@@ -11,11 +11,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.labels import ACCESSOR, LEASE
-from bridge.model.mirror import Mirror
-from bridge.model.set_aside import By
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import instant
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import instant
+from bridge.model.versions.labels import ACCESSOR, LEASE
 from tests.model.bench import LONGEST_PAUSE
 from tests.model.leased import (
     GRACE,
@@ -85,7 +85,7 @@ class LeasedModel(LeasedMachine):
         return self.rollback_targets().union(*specs, *map(held_by, tasks))
 
     @staticmethod
-    def none_runs_on(mirror: Mirror, view: SwarmView) -> bool:
+    def none_runs_on(mirror: SecretVersion, view: SwarmView) -> bool:
         """Tell whether only services that are scaled to 0 have it: none needs a way back."""
         users = [service for service in view.services if mirror.id in service.secret_ids]
         return bool(users) and all(service.desired_tasks == 0 for service in users)
@@ -130,7 +130,7 @@ class LeasedModel(LeasedMachine):
             if any(value in (POISON, LATE) for value in values):
                 self.troubled(service.name)
 
-    def nobody_is_locked_out(self, mirror: Mirror) -> None:
+    def nobody_is_locked_out(self, mirror: SecretVersion) -> None:
         """An invalid credential is in use only by recent trouble of its own secret or services."""
         view, name = self.look(), mirror.secret
         running = {t.service_id for t in view.tasks if t.running and mirror.id in t.secret_ids}
@@ -167,7 +167,7 @@ class LeasedModel(LeasedMachine):
             seen = [at for at in self.good_cycles if from_ <= at < life.ends]
             assert not seen or seen[-1] - seen[0] < 4, life
 
-    def few_credentials_are_spare(self, valid: Collection[Mirror]) -> None:
+    def few_credentials_are_spare(self, valid: Collection[SecretVersion]) -> None:
         """I14. One more has the time to be ended."""
         now = self.clock()
         for name in filter(self.is_issued_by_us, LEASED):

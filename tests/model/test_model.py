@@ -11,13 +11,13 @@ from typing import cast
 import pytest
 
 from bridge.errors import VaultRefused
-from bridge.model.mirror import Mirror
-from bridge.model.names import state_config_name
-from bridge.model.set_aside import FAILURES, By
-from bridge.model.swarm_view import SwarmView
-from bridge.model.waves import wave_of
-from bridge.model.world import World
-from bridge.operate import Operator
+from bridge.model.configuration.desired import wave_of
+from bridge.model.cycle.world import World
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import state_config_name
+from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LONGEST_WORK
@@ -95,7 +95,7 @@ class Model(Machine):
             assert own is None or ills or len(after - before) == 1
             assert everywhere is None or (back and everywhere.by == By.FAILURE), everywhere
 
-    def returns_from_a_failed_rollback(self, service_id: str, mirror: Mirror) -> bool:
+    def returns_from_a_failed_rollback(self, service_id: str, mirror: SecretVersion) -> bool:
         """It was well on what an operator set aside, and an older version has failed."""
         everywhere = mirror.asides.get("")
         if everywhere is None or everywhere.by != By.OPERATOR or service_id in mirror.asides:
@@ -255,7 +255,7 @@ class Model(Machine):
         return "" if value in BAD else value
 
 
-def _newest(view: SwarmView, name: str) -> Mirror:
+def _newest(view: SwarmView, name: str) -> SecretVersion:
     return max((m for m in view.mirrors if m.secret == name), key=lambda m: m.order)
 
 

@@ -6,10 +6,17 @@ from dataclasses import replace
 
 from hypothesis import given, settings
 
-from bridge.model.actions import RollService
+from bridge.model.configuration.desired import (
+    Content,
+    Desired,
+    DesiredSecret,
+    Format,
+    Mapping,
+    Rollout,
+)
 from bridge.model.content.payload import Concealed
-from bridge.model.desired import Content, Desired, DesiredSecret, Format, Mapping, Rollout
-from bridge.model.service import Reference
+from bridge.model.cycle.actions import RollService
+from bridge.model.swarm.service import Reference
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench
 from tests.support.references import CASES, Case, judge

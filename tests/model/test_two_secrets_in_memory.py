@@ -7,7 +7,7 @@ from typing import cast
 
 import pytest
 
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -16,11 +16,11 @@ from bridge.model.desired import (
     Retain,
     Rollout,
 )
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.memory import Memory
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
-from bridge.model.set_aside import By
-from bridge.operate import Operator
+from bridge.model.stored.marks import By
+from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench

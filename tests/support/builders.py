@@ -8,8 +8,7 @@ from typing import Any, TypeVar
 
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.actions import MintGeneration, TendGeneration
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -19,22 +18,23 @@ from bridge.model.desired import (
     Retain,
     Rollout,
 )
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Mapping as ServiceMapping,
 )
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.labels import GOOD, labels_of
-from bridge.model.leased import Fate, GenerationView, Life, RoleDocument, lease_labels
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import MintGeneration, TendGeneration
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.service import Kind, Reference, Service, Task
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Fate, GenerationView, Life, RoleDocument, lease_labels
+from bridge.model.swarm.service import Kind, Reference, Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, KvVersion, Unreadable, VaultView
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import GOOD, labels_of
+from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 

@@ -6,8 +6,8 @@ import socket
 from collections.abc import Collection
 from pathlib import Path
 
-from bridge.model.engine_rights import RIGHTS, Right
-from bridge.report.engine_policy import QUIET, haproxy
+from bridge.model.swarm.engine_rights import RIGHTS, Right
+from bridge.report.policy.engine import QUIET, haproxy
 from tests.support.processes import Server
 from tests.support.requirements import HAPROXY
 

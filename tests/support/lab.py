@@ -19,10 +19,10 @@ from typing import Any, BinaryIO
 
 import yaml
 
-from bridge import logs
 from bridge.config import load
-from bridge.loop import Loop
-from bridge.model.plan import Plan
+from bridge.loop.controller import Loop
+from bridge.model.cycle.plan import Plan
+from bridge.runtime import logs
 from tests.support.forks import ForkedProcess, ForkServer
 from tests.support.log_lines import must_be_log_lines
 from tests.support.processes import PATIENCE, eventually

@@ -10,28 +10,43 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from bridge.decide.cycle import decide
-from bridge.model.cycle_report import CycleReport
-from bridge.model.desired import Content, Desired, DesiredSecret, Format, Rollout
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.labels import ACCESSOR, ENDED, GOOD, LEASE, ROLE, ROLL, UNUSED, USER, labels_of
-from bridge.model.leadership import Holder
-from bridge.model.leased import GenerationView, Life, RoleDocument, StaticDocument, StaticRole
-from bridge.model.memory import Memory
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Kind, Reference, Service, Task, UpdateState
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import Document, KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.vitals import Vitals
-from bridge.model.wishes import Pause
-from bridge.model.world import World
-from bridge.report.answers import Known
+from bridge.model.reporting.vitals import Vitals
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import (
+    GenerationView,
+    Life,
+    RoleDocument,
+    StaticDocument,
+    StaticRole,
+)
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.requests import Pause
+from bridge.model.swarm.service import Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Document, KvDocument, KvVersion, Unreadable, VaultView
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import (
+    ACCESSOR,
+    ENDED,
+    GOOD,
+    LEASE,
+    ROLE,
+    ROLL,
+    UNUSED,
+    USER,
+    labels_of,
+)
+from bridge.model.versions.source import Source
+from bridge.report.http.answers import Known
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
@@ -340,7 +355,7 @@ def failed() -> Scene:
     """Return secrets of which some failed, are held, or are paused."""
     scene = rolling()
     error = "Swarm rolled the service back; a task reported: task: non-zero exit (1)"
-    mark = SetAside(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
+    mark = Quarantine(By.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene.kv(
         "report_db_password",
         "report_worker",

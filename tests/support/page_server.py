@@ -8,8 +8,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from bridge.report.answers import Known
-from bridge.report.page.html_page import status_page
+from bridge.report.http.answers import Known
+from bridge.report.page.render import status_page
 
 
 class PageServer:

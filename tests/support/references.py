@@ -12,8 +12,8 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from bridge.model.desired import FileFields
-from bridge.model.service import Reference, short_target
+from bridge.model.configuration.desired import FileFields
+from bridge.model.swarm.service import Reference, short_target
 
 Json = dict[str, Any]
 DEFAULT = "db"

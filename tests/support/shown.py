@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from bridge.config import Configuration, load
+from bridge.health.heartbeat import Heartbeat
 from bridge.publish.web import Web
-from bridge.pulse import Pulse
 from tests.support.processes import eventually, free_port
 
 TOKEN = "canary-token-of-the-http-server"
@@ -37,7 +37,7 @@ class Shown:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.log = _Log()
-        self.pulse = Pulse()
+        self.pulse = Heartbeat()
         self.port = free_port()
         self.outlet = Web(self.pulse, self.log)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from docker.errors import NotFound
 
-from bridge.model.vault_names import name_in_vault
+from bridge.model.configuration.settings import name_in_vault
 from tests.support.images import CommandFailed, docker
 from tests.support.lab import ROOT, Lab
 from tests.support.processes import eventually

@@ -17,15 +17,14 @@ from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import find_target
-from bridge.model.actions import RollService, TendGeneration
-from bridge.model.desired import Desired, Tree
-from bridge.model.discovery import Grant
-from bridge.model.labels import GOOD, UNUSED
-from bridge.model.memory import Backoff, Memory
-from bridge.model.plan import Plan
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import PathList
-from bridge.model.world import World
+from bridge.model.configuration.desired import Desired, Grant, Tree
+from bridge.model.cycle.actions import RollService, TendGeneration
+from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import PathList
+from bridge.model.versions.labels import GOOD, UNUSED
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
     LIVES,

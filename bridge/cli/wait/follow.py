@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable, Mapping
 
 from bridge import encode
-from bridge.clock import boot_clock
 from bridge.errors import Exit, VaultUnreachable
 from bridge.report.vault_status.verdict import EXIT_CODES, Result, Verdict
+from bridge.runtime.clock import boot_clock
 
 Verdicts = Mapping[tuple[str, str], Verdict]
 """By instance and secret; a name is empty in a verdict on all of them."""

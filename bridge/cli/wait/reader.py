@@ -11,9 +11,9 @@ import click
 
 from bridge.cli.wait.follow import Verdicts
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import StatusSettings
-from bridge.model.vault_view import KvDocument
+from bridge.model.vault.view import KvDocument
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,

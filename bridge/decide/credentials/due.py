@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, forced_from
 from bridge.decide.credentials.standby import standby_of
 from bridge.decide.credentials.usable import rolled_back, usable_of
-from bridge.decide.situation import Situation
 from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.target import Target
-from bridge.model.asked_in_vault import Request
-from bridge.model.mirror import Mirror
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import instant, timestamp
-from bridge.model.vault_view import KvDocument, VaultView
-from bridge.model.window import Window, opening_of
+from bridge.model.configuration.window import Window, opening_of
+from bridge.model.stored.rotation_request import Request
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import instant, timestamp
+from bridge.model.vault.view import KvDocument, VaultView
 
 A_WHILE = 60.0
 """Seconds that making a credential and mirroring it does not take."""
@@ -55,7 +55,7 @@ class Due:
         return min(opening, max(self.forced_at, now))
 
 
-def due_of(target: Target, found: Sequence[Generation], known: Situation) -> Due:
+def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
     """Return when the next generation is due by itself.
 
     1. Before the hard end of the one in use, by ``rotate_before``, if the next one lasts longer.
@@ -88,12 +88,12 @@ def due_of(target: Target, found: Sequence[Generation], known: Situation) -> Due
     return Due(at, is_open, forced_at, why, newest.hard_end)
 
 
-def asks_again(target: Target, newest: Mirror, due: Due, vault: VaultView) -> bool:
+def asks_again(target: Target, newest: SecretVersion, due: Due, vault: VaultView) -> bool:
     """Return whether somebody asked in Vault for another try after a failed one."""
     return not due.open and asked_in_vault(target, newest, vault) is not None
 
 
-def asked_in_vault(target: Target, newest: Mirror, vault: VaultView) -> Request | None:
+def asked_in_vault(target: Target, newest: SecretVersion, vault: VaultView) -> Request | None:
     """Return the version of ``rotate_on`` that asks for a generation after this one, if any."""
     on = target.secret.lease.rotate_on
     document = vault.paths.get(on) if on else None
@@ -105,7 +105,7 @@ def asked_in_vault(target: Target, newest: Mirror, vault: VaultView) -> Request 
     return Request(str(on), document.current, version.created, version.created_by)
 
 
-def _asked_since(mirror: Mirror) -> float:
+def _asked_since(mirror: SecretVersion) -> float:
     """Return from when on a request is one for the generation after this one, in Vault's time.
 
     A password that was there before it was mirrored may be much older than that.
@@ -116,13 +116,13 @@ def _asked_since(mirror: Mirror) -> float:
     return mirror.created if mirror.created - created > A_WHILE else created
 
 
-def _only_jobs_have(mirror: Mirror, swarm: SwarmView) -> bool:
+def _only_jobs_have(mirror: SecretVersion, swarm: SwarmView) -> bool:
     users = swarm.services_by_secret.get(mirror.id, ())
     jobs = (service.reruns and not mirror.open_record(service.id) for service in users)
     return bool(users) and all(jobs) and mirror.id not in swarm.back_ids
 
 
-def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Situation) -> bool:
+def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Context) -> bool:
     """Return whether the change to the newest generation is not over yet.
 
     1. The newest one has yet to prove itself. Services without tasks prove nothing, and may be so

@@ -12,15 +12,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.credentials.standby import standby_of
 from bridge.decide.decision import NOTHING, Decision, total
-from bridge.decide.situation import Situation
-from bridge.model.actions import RollService
-from bridge.model.conditions import Hold
-from bridge.model.desired import LeaseRules
+from bridge.model.configuration.desired import LeaseRules
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import timestamp
+from bridge.model.text.times import timestamp
 
 _YIELD_TO_EXPIRY = frozenset(
     (Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.DRIFTED, Reason.WAITING_FOR_WAVE)
@@ -30,7 +30,7 @@ _ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
 
 
 def expiry_alarms(
-    generations: Mapping[str, Sequence[Generation]], decided: Decision, known: Situation
+    generations: Mapping[str, Sequence[Generation]], decided: Decision, known: Context
 ) -> Decision:
     """Return an alarm for each service that the rest of the cycle's decision leaves in danger."""
     if not generations:
@@ -64,7 +64,7 @@ def _alarm(
     service: str,
     causes: Mapping[tuple[str, str], str],
     rules: LeaseRules,
-    known: Situation,
+    known: Context,
 ) -> Decision:
     mirror, standby = found.mirror, standby_of(found, known)
     cause = causes.get((mirror.secret, service)) or causes.get((mirror.secret, ""))

@@ -11,24 +11,31 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, due_of
-from bridge.decide.credentials.keep import tend
+from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.replacing import with_company, with_mint
 from bridge.decide.credentials.stage import Generation, Stage, forced_from, generation_of
 from bridge.decide.credentials.usable import with_generations, with_kv_leases
 from bridge.decide.decision import Decision, total
-from bridge.decide.situation import Situation
-from bridge.decide.versions.second_look import MANY
+from bridge.decide.versions.confirmation import MANY
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Annotate, Chain, RollService, Tend, TendGeneration, action_key
-from bridge.model.conditions import Hold, LeaseCondition
-from bridge.model.labels import ENDED
-from bridge.model.mirror import by_order
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.actions import (
+    Annotate,
+    Chain,
+    RollService,
+    Tend,
+    TendGeneration,
+    action_key,
+)
+from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import Unreadable
-from bridge.model.window import opening_of
+from bridge.model.stored.secret_version import by_order
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Unreadable
+from bridge.model.versions.labels import ENDED
 
 Generations = Mapping[str, Sequence[Generation]]
 """The generations of each secret, newest first, by the secret's name."""
@@ -46,7 +53,7 @@ class Credentials:
     conditions: Mapping[str, tuple[LeaseCondition, ...]]
 
 
-def generations_by_name(known: Situation) -> dict[str, list[Generation]]:
+def generations_by_name(known: Context) -> dict[str, list[Generation]]:
     """Return where each generation of ours is in its life.
 
     Also those from another role, and those of secrets that the configuration no longer has. Of a
@@ -68,7 +75,7 @@ def generations_of(target: Target, generations: Generations) -> list[Generation]
 
 
 def with_leases(
-    targets: Sequence[Target], generations: Generations, known: Situation
+    targets: Sequence[Target], generations: Generations, known: Context
 ) -> list[Target]:
     """Return the targets with the generations that may be used, and those that are made."""
     found = {t.secret.name: generations_of(t, generations) for t in targets if t.secret.leased}
@@ -98,7 +105,7 @@ def _former(target: Target, generations: Generations) -> list[Generation]:
 
 
 def look_after_leases(
-    targets: Sequence[Target], generations: Generations, known: Situation, *, frozen: bool
+    targets: Sequence[Target], generations: Generations, known: Context, *, frozen: bool
 ) -> Credentials:
     """Return what each lease needs, also those of secrets that the configuration no longer has.
 
@@ -176,7 +183,7 @@ def _many_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
     return len(gone) >= MANY and len(gone) * 2 >= len(all_of_them)
 
 
-def _replacing(generations: Iterable[Sequence[Generation]], known: Situation) -> bool:
+def _replacing(generations: Iterable[Sequence[Generation]], known: Context) -> bool:
     """Return whether a generation that replaces a vanished one has yet to become good.
 
     One that does not in a roll's time may never do so, and others do not wait for it any longer.
@@ -190,7 +197,7 @@ def _replacing(generations: Iterable[Sequence[Generation]], known: Situation) ->
     )
 
 
-def _urgent(found: Sequence[Generation], known: Situation) -> dict[str, str]:
+def _urgent(found: Sequence[Generation], known: Context) -> dict[str, str]:
     """Return why services must leave a generation now, whatever windows and limits hold."""
     urgent: dict[str, str] = {}
     for generation in found:
@@ -206,7 +213,7 @@ def _urgent(found: Sequence[Generation], known: Situation) -> dict[str, str]:
 _ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.RELEASE, Tend.ROTATE))
 
 
-def _refused_ends(decision: Decision, known: Situation) -> list[Hold]:
+def _refused_ends(decision: Decision, known: Context) -> list[Hold]:
     """Return a hold where Vault refuses to end a credential; a renewal is reported with its due."""
     holds: list[Hold] = []
     for chain in decision.chains:
@@ -221,7 +228,7 @@ def _refused_ends(decision: Decision, known: Situation) -> list[Hold]:
     return holds
 
 
-def _unreadable_requests(known: Situation) -> list[Hold]:
+def _unreadable_requests(known: Context) -> list[Hold]:
     """Return a hold for each path that may ask for a rotation and cannot be read."""
     holds: list[Hold] = []
     for secret in known.desired.secrets:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.decide.decision import NOTHING, Decision
-from bridge.model.actions import Tend, TendGeneration
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Tend, TendGeneration
 from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class Need:
 
 
 def tending(
-    mirror: Mirror,
+    mirror: SecretVersion,
     step: Tend,
     reason: Reason,
     why: str,

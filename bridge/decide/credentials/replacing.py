@@ -13,23 +13,23 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, asks_again, due_of
-from bridge.decide.credentials.mint import VANISHED_WITHIN, mint, recently_vanished
+from bridge.decide.credentials.issue import VANISHED_WITHIN, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.credentials.standby import standby_of
 from bridge.decide.credentials.usable import failed, is_suspect, rolled_back, usable_of
-from bridge.decide.situation import Situation
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.target import Target
-from bridge.model.actions import MintGeneration
-from bridge.model.conditions import Hold
-from bridge.model.mirror import Mirror
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By, SetAside
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import moment, timestamp
-from bridge.model.window import opening_of
-from bridge.model.wishes import Do, pause_of, way_to_resume
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.requests import Do, pause_of, way_to_resume
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment, timestamp
 
 MOST_TRIES = 3
 """Generations that may fail one after the other."""
@@ -51,7 +51,7 @@ Answer = tuple[Reason, str] | Hold | None
 
 
 def with_mint(
-    target: Target, found: Sequence[Generation], known: Situation, *, in_turn: bool
+    target: Target, found: Sequence[Generation], known: Context, *, in_turn: bool
 ) -> Target:
     """Return the target with the new generation that is made now, or why none is.
 
@@ -70,7 +70,7 @@ def with_mint(
 
 
 def _issued(
-    target: Target, found: Sequence[Generation], reason: Reason, why: str, known: Situation
+    target: Target, found: Sequence[Generation], reason: Reason, why: str, known: Context
 ) -> Target:
     """Return the target with a new generation, unless Vault is about to rotate its static role."""
     create, used = mint(target, found, reason, why, known), usable_of(found)
@@ -86,7 +86,7 @@ def _issued(
 
 
 def _answer(
-    target: Target, found: Sequence[Generation], known: Situation, *, in_turn: bool
+    target: Target, found: Sequence[Generation], known: Context, *, in_turn: bool
 ) -> Answer:
     """Return what becomes of a secret's generations, the weightiest case first.
 
@@ -112,7 +112,7 @@ def _after_newest(
     found: Sequence[Generation],
     live: Sequence[Generation],
     due: Due,
-    known: Situation,
+    known: Context,
     *,
     in_turn: bool,
 ) -> Answer:
@@ -136,8 +136,8 @@ def _after_newest(
 def _after_loss(
     target: Target,
     lost: Generation | None,
-    newest: Mirror,
-    known: Situation,
+    newest: SecretVersion,
+    known: Context,
     *,
     asked: str,
     in_turn: bool,
@@ -166,7 +166,7 @@ def _lost(found: Sequence[Generation], live: Sequence[Generation]) -> Generation
     return gone if all(g.mirror.asides for g in live) else None
 
 
-def _paused(found: Sequence[Generation], due: Due, known: Situation, *, dead: bool) -> Hold | None:
+def _paused(found: Sequence[Generation], due: Due, known: Context, *, dead: bool) -> Hold | None:
     """Return a hold where a pause keeps a credential from being replaced.
 
     1. It has ended, or ends soon: services fail then.
@@ -194,7 +194,7 @@ def _paused(found: Sequence[Generation], due: Due, known: Situation, *, dead: bo
     return Hold(secret=name, reason=Reason.PAUSED, message=message)
 
 
-def _asked_by(newest: Mirror, swarm: SwarmView) -> str:
+def _asked_by(newest: SecretVersion, swarm: SwarmView) -> str:
     """Return why an operator wants the newest generation replaced; empty where none does."""
     wish = swarm.wishes.get(newest.secret)
     if wish is None or wish.do != Do.ROTATE or wish.refused:
@@ -204,7 +204,7 @@ def _asked_by(newest: Mirror, swarm: SwarmView) -> str:
     return "an operator asked for it" + (f": {wish.why}" if wish.why else "")
 
 
-def _by_the_rules(live: Sequence[Generation], due: Due, known: Situation, *, asked: str) -> Answer:
+def _by_the_rules(live: Sequence[Generation], due: Due, known: Context, *, asked: str) -> Answer:
     """Return whether one is made by its time or on request, and at the latest by its end.
 
     Args:
@@ -225,7 +225,7 @@ def _by_the_rules(live: Sequence[Generation], due: Due, known: Situation, *, ask
     return None
 
 
-def _waits_for_former(live: Sequence[Generation], known: Situation) -> Hold | None:
+def _waits_for_former(live: Sequence[Generation], known: Context) -> Hold | None:
     """Return the hold that names who still has the former generation.
 
     None while the newest one has yet to prove itself, which is reported as its roll.
@@ -240,7 +240,7 @@ def _waits_for_former(live: Sequence[Generation], known: Situation) -> Hold | No
 
 
 def _after_failure(
-    found: Generation, due: Due, known: Situation, *, alone: bool
+    found: Generation, due: Due, known: Context, *, alone: bool
 ) -> tuple[Reason, str] | Hold:
     """Return the next try after a failure, or the hold until then.
 
@@ -289,7 +289,7 @@ def _next_try(since: float, tries: int, due: Due, timeout: float) -> float:
     return min(until, last) if since < last else until  # 4
 
 
-def _must_go_on(marks: Iterable[SetAside], due: Due, now: float) -> bool:
+def _must_go_on(marks: Iterable[Quarantine], due: Due, now: float) -> bool:
     """Return whether what is in use ends soon, and services are as ill on that as on what failed.
 
     Tasks that are well but for a probe that never passes would be locked out.
@@ -299,7 +299,7 @@ def _must_go_on(marks: Iterable[SetAside], due: Due, now: float) -> bool:
 
 
 def _after_vanishing(
-    target: Target, lost: Generation, newest: Mirror, known: Situation, *, in_turn: bool
+    target: Target, lost: Generation, newest: SecretVersion, known: Context, *, in_turn: bool
 ) -> tuple[Reason, str] | Hold:
     """Return the replacement of what vanished, which comes at once, but not for ever."""
     name, source = target.secret.name, target.secret.source
@@ -319,7 +319,7 @@ def _after_vanishing(
 
 
 def with_company(
-    targets: Iterable[Target], generations: Mapping[str, Sequence[Generation]], known: Situation
+    targets: Iterable[Target], generations: Mapping[str, Sequence[Generation]], known: Context
 ) -> list[Target]:
     """Return the targets; what is due soon is made together with those of the same services.
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.need import tending
-from bridge.decide.situation import Situation
-from bridge.model.actions import Tend, TendGeneration, action_key
-from bridge.model.leased import GenerationView, Gone, Leased, Life, RoleDocument, Unknown
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Tend, TendGeneration, action_key
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import instant
-from bridge.model.vault_view import Document, Unreadable
+from bridge.model.stored.leased import GenerationView, Gone, Leased, Life, RoleDocument, Unknown
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import instant
+from bridge.model.vault.view import Document, Unreadable
 
 CAPPED = 0.9
 """Part of what a role gives; a renewal that gave less has met the lease's longest life."""
@@ -44,7 +44,7 @@ class Generation:
         trouble: Why Vault does not renew its lease; empty where it does.
     """
 
-    mirror: Mirror
+    mirror: SecretVersion
     stage: Stage
     lease: Life | None = None
     custody: Life | None = None
@@ -66,7 +66,7 @@ class Generation:
         return self.stage in (Stage.RETIRING, Stage.VANISHED, Stage.FOREIGN, Stage.ENDED)
 
 
-def generation_of(mirror: Mirror, known: Situation) -> Generation:
+def generation_of(mirror: SecretVersion, known: Context) -> Generation:
     """Return where a generation is in its life.
 
     1. It has no lease, or its end was noted: ended.
@@ -98,7 +98,7 @@ def generation_of(mirror: Mirror, known: Situation) -> Generation:
     return _living(found, known)
 
 
-def _looked_up(mirror: Mirror, view: GenerationView | None) -> Generation:
+def _looked_up(mirror: SecretVersion, view: GenerationView | None) -> Generation:
     """Return a generation with what the latest look found of its lease and its custody."""
     not_yet = Unknown(Reason.LOOKING_AGAIN, "its lease has yet to be looked up")
     fates = (view.lease, view.custody) if view else (not_yet, not_yet)
@@ -125,7 +125,7 @@ def _is_foreign(found: Generation) -> bool:
     return theirs or (unknown is not None and unknown.foreign)
 
 
-def _living(found: Generation, known: Situation) -> Generation:
+def _living(found: Generation, known: Context) -> Generation:
     """Return a living generation with its end, and whether its custody is permanent."""
     mirror, lease, custody = found.mirror, found.lease, found.custody
     backoff = known.memory.backoffs.get(action_key(renew_lease(mirror)))
@@ -141,7 +141,7 @@ def _living(found: Generation, known: Situation) -> Generation:
     return found
 
 
-def _without_lease(mirror: Mirror, leased: Leased, known: Situation) -> Generation:
+def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Generation:
     """Return where a credential is that lives by no lease: only its source tells what became of it.
 
     One look proves its end.
@@ -167,7 +167,7 @@ def _without_lease(mirror: Mirror, leased: Leased, known: Situation) -> Generati
     return replace(found, stage=Stage.VANISHED) if state.over else found
 
 
-def vanished(known: Situation) -> dict[str, float]:
+def vanished(known: Context) -> dict[str, float]:
     """Return when each generation that is gone was first not found, by its Docker secret's id."""
     return {
         secret_id: known.memory.vanished.get(secret_id, view.as_of)
@@ -205,7 +205,7 @@ def forced_from(found: Generation, timeout: float) -> float | None:
     return max(found.hard_end - 2 * timeout, half)
 
 
-def renew_lease(mirror: Mirror, patience: float = 0.0) -> TendGeneration:
+def renew_lease(mirror: SecretVersion, patience: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease."""
     why = "its time has come"
     return tending(mirror, Tend.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience)

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation
-from bridge.decide.situation import Situation
-from bridge.model.leased import StaticDocument
+from bridge.model.stored.leased import StaticDocument
 
 SAME_TIME = 30.0
 """Seconds within which two scheduled times are the same: schedules count in minutes."""
@@ -34,7 +34,7 @@ class Standby:
     collides: bool
 
 
-def standby_of(used: Generation, known: Situation) -> Standby | None:
+def standby_of(used: Generation, known: Context) -> Standby | None:
     """Return how the other role's schedule restricts a switch; None if it does not."""
     document, leased = known.vault.paths.get(used.mirror.identity.source), used.mirror.leased
     if not (isinstance(document, StaticDocument) and leased and used.hard_end):

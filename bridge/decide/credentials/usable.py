@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
-from bridge.model.conditions import Hold
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import timestamp
 
 
 def with_generations(target: Target, found: Sequence[Generation]) -> Target:
@@ -41,7 +41,7 @@ def _with_stages(target: Target, found: Sequence[Generation]) -> Target:
     )
 
 
-def with_kv_leases(target: Target, found: Sequence[Generation], known: Situation) -> Target:
+def with_kv_leases(target: Target, found: Sequence[Generation], known: Context) -> Target:
     """Return the target of a KV path whose versions each hold a lease.
 
     Their credentials are made by others: one that is over is reported, and cannot be replaced here.
@@ -96,7 +96,7 @@ def _unproven(found: Generation) -> Hold:
     return Hold(secret=mirror.secret, reason=unknown.reason, message=message, waits=waits)
 
 
-def failed(mirror: Mirror) -> bool:
+def failed(mirror: SecretVersion) -> bool:
     """Return whether a generation was set aside for any service, by no operator.
 
     A good one has not failed: a service that is ill on it is ill by itself.
@@ -105,12 +105,12 @@ def failed(mirror: Mirror) -> bool:
     return not mirror.good and any(mark.by in (By.FAILURE, By.SERVICE) for mark in marks)
 
 
-def is_suspect(mirror: Mirror) -> bool:
+def is_suspect(mirror: SecretVersion) -> bool:
     """Return whether a generation failed together with a version of another secret."""
     return any(mark.by == By.SUSPECT for mark in mirror.asides.values())
 
 
-def rolled_back(mirror: Mirror) -> bool:
+def rolled_back(mirror: SecretVersion) -> bool:
     """Return whether an operator has set a generation aside, for any service."""
     return any(mark.by == By.OPERATOR for mark in mirror.asides.values())
 

@@ -19,25 +19,24 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.blocked_rolls import note_swarm_back
 from bridge.decide.services.hung import ended_with_its_node
 from bridge.decide.services.repaired import speaks_against, taken_back
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.task_errors import last_error
 from bridge.decide.services.unstarted import swarmed_back
-from bridge.decide.services.wants import Want
 from bridge.decide.services.way_on import way_on
-from bridge.decide.situation import Situation
-from bridge.model.actions import Annotate
-from bridge.model.conditions import Hold
-from bridge.model.labels import ROLL
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task, UpdateState
-from bridge.model.set_aside import FAILURES, By, SetAside, aside_label
-from bridge.model.timestamps import timestamp
-from bridge.model.wishes import pause_of
+from bridge.model.stored.marks import FAILURES, By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.requests import pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ROLL
 
 ROLLED_BACK = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
@@ -61,7 +60,7 @@ class Blame:
 
 
 def judge_failure(
-    state: ServiceState, open_rolls: Iterable[Want], failure: str, known: Situation
+    state: ServiceState, open_rolls: Iterable[Binding], failure: str, known: Context
 ) -> ServiceState:
     """Return what a failed roll means for the versions that it moved the service to."""
     service = state.service
@@ -81,7 +80,7 @@ def judge_failure(
     return _blame(state, fresh, failure, unhealthy=unhealthy, known=known)
 
 
-def _first_tasks(mirror: Mirror, service: Service, name: str) -> str:
+def _first_tasks(mirror: SecretVersion, service: Service, name: str) -> str:
     """Return that no task of a service has run on a good version before, with what helps then."""
     record = mirror.open_record(service.id)
     if record is None or not record.untried:
@@ -92,14 +91,14 @@ def _first_tasks(mirror: Mirror, service: Service, name: str) -> str:
     )
 
 
-def _returns(want: Want, mirror: Mirror, service: Service) -> bool:
+def _returns(want: Binding, mirror: SecretVersion, service: Service) -> bool:
     """Return whether a service fails on what an operator chose, and was well before that."""
     before = want.target.before_rollback(service.id)
     return before is not None and mirror.order < before.order
 
 
 def _changed_meanwhile(
-    state: ServiceState, held: Iterable[tuple[Want, Mirror]], failure: str
+    state: ServiceState, held: Iterable[tuple[Binding, SecretVersion]], failure: str
 ) -> ServiceState:
     """Return the state with a hold on each secret of a roll that somebody else wrote into."""
     name = state.service.name
@@ -111,7 +110,7 @@ def _changed_meanwhile(
 
 
 def judge_rollbacks(
-    state: ServiceState, tasks: tuple[Task, ...], lost: frozenset[str], known: Situation
+    state: ServiceState, tasks: tuple[Task, ...], lost: frozenset[str], known: Context
 ) -> ServiceState:
     """Return what follows from a rollback: of Swarm, or by an operator's hand (case 5).
 
@@ -137,7 +136,7 @@ def judge_rollbacks(
 
 
 def _blame_rolled_back(
-    state: ServiceState, back: list[tuple[Want, Mirror]], error: str, known: Situation
+    state: ServiceState, back: list[tuple[Binding, SecretVersion]], error: str, known: Context
 ) -> ServiceState:
     """Return the state with marks on the versions that Swarm rolled back, so that it ends there.
 
@@ -164,11 +163,11 @@ def _blame_rolled_back(
 
 
 def _gone_back(
-    state: ServiceState, known: Situation
-) -> tuple[ServiceState, list[tuple[Want, Mirror]]]:
+    state: ServiceState, known: Context
+) -> tuple[ServiceState, list[tuple[Binding, SecretVersion]]]:
     """Return what Swarm rolled back by itself; what an operator rolled back is marked (case 5)."""
     service = state.service
-    back: list[tuple[Want, Mirror]] = []
+    back: list[tuple[Binding, SecretVersion]] = []
     for want in state.wants.values():
         state = taken_back(state, want)
         for mirror in want.target.mirrors:
@@ -182,7 +181,7 @@ def _gone_back(
     return state, back
 
 
-def _record_of_rollback(mirror: Mirror, service: Service) -> RollRecord | None:
+def _record_of_rollback(mirror: SecretVersion, service: Service) -> RollRecord | None:
     """Return the record of a roll that may have gone back and has no mark yet, if there is one."""
     record = mirror.records.get(service.id)
     mark = mirror.aside_for(service.id)
@@ -193,7 +192,7 @@ def _record_of_rollback(mirror: Mirror, service: Service) -> RollRecord | None:
 
 
 def _rolled_back_by_hand(
-    state: ServiceState, want: Want, mirror: Mirror, now: float
+    state: ServiceState, want: Binding, mirror: SecretVersion, now: float
 ) -> ServiceState:
     """Follow an operator's rollback, if it is his word against the version that was left."""
     if not speaks_against(state.service, want, mirror):
@@ -211,7 +210,7 @@ def _rolled_back_by_hand(
     return state.moved_back({want.name})
 
 
-def _let_off(mirror: Mirror, state: ServiceState, reason: Reason, why: str) -> Annotate:
+def _let_off(mirror: SecretVersion, state: ServiceState, reason: Reason, why: str) -> Annotate:
     """Return the note that drops a roll which went back for no fault of its own; it comes again."""
     name, drop = state.service.name, frozenset({f"{ROLL}{state.service.id}"})
     return Annotate.on(mirror, reason=reason, why=why.format(name), drop=drop)
@@ -228,11 +227,11 @@ def _is_later(service: Service, record: RollRecord) -> bool:
 
 def _blame(
     state: ServiceState,
-    moved: list[tuple[Want, Mirror]],
+    moved: list[tuple[Binding, SecretVersion]],
     failure: str,
     *,
     unhealthy: bool,
-    known: Situation,
+    known: Context,
 ) -> ServiceState:
     """Return the state with marks on what failed, each with its share of the blame."""
     why = f"{failure}; the service was unhealthy before" if unhealthy else failure
@@ -249,7 +248,9 @@ def _blame(
     return state
 
 
-def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirror]]) -> By:
+def _share_of(
+    mirror: SecretVersion, state: ServiceState, moved: list[tuple[Binding, SecretVersion]]
+) -> By:
     """Return whether a version is the only one that may have failed; one tried alone is."""
     service_id = state.service.id
     mark = mirror.asides.get(service_id)
@@ -261,7 +262,9 @@ def _share_of(mirror: Mirror, state: ServiceState, moved: list[tuple[Want, Mirro
     return By.SUSPECT if others - {mirror.id} else By.FAILURE
 
 
-def _cure_may_wait(want: Want, mirror: Mirror, state: ServiceState, known: Situation) -> bool:
+def _cure_may_wait(
+    want: Binding, mirror: SecretVersion, state: ServiceState, known: Context
+) -> bool:
     """Return whether a version replaced one that never baked, while another secret waits.
 
     That secret may be the cause although its version is good: a value can fail after ``bake``.
@@ -276,7 +279,7 @@ def _cure_may_wait(want: Want, mirror: Mirror, state: ServiceState, known: Situa
     return unwell and any(not pause_of(known.swarm.pauses, other.name) for other in waiting)
 
 
-def _is_doubtful(mirror: Mirror, service_id: str, failed: Mirror) -> bool:
+def _is_doubtful(mirror: SecretVersion, service_id: str, failed: SecretVersion) -> bool:
     """Return whether a version that a service is on has yet to prove itself there, or failed.
 
     One that a service goes back to may have been good, and its credential may be over since. One
@@ -291,7 +294,7 @@ def _is_doubtful(mirror: Mirror, service_id: str, failed: Mirror) -> bool:
 
 
 def _acquit(
-    state: ServiceState, want: Want, good: Mirror, failure: str, now: float
+    state: ServiceState, want: Binding, good: SecretVersion, failure: str, now: float
 ) -> ServiceState:
     """Return the state with the blame taken off newer versions (case 2).
 
@@ -316,7 +319,7 @@ def judge_rollback_paused(state: ServiceState, failure: str, now: float) -> Serv
 
 
 def set_aside(
-    mirror: Mirror,
+    mirror: SecretVersion,
     state: ServiceState,
     blame: Blame,
     now: float,
@@ -330,7 +333,7 @@ def set_aside(
         mirror,
         reason=_REASONS[blame.by],
         why=f"set aside for {'all services' if everywhere else service.name}: {blame.why}",
-        put={aside_label(place): SetAside(blame.by, timestamp(now), blame.why).write()},
+        put={aside_label(place): Quarantine(blame.by, timestamp(now), blame.why).write()},
     )
 
 
@@ -352,7 +355,7 @@ def report_set_aside(state: ServiceState) -> ServiceState:
     return state
 
 
-def _held_by_operator(state: ServiceState, want: Want, message: str) -> ServiceState:
+def _held_by_operator(state: ServiceState, want: Binding, message: str) -> ServiceState:
     """Return the state with the hold of an operator's rollback.
 
     Where the service has trouble on what he chose, that is reported first, with what helps. So is
@@ -369,7 +372,7 @@ def _held_by_operator(state: ServiceState, want: Want, message: str) -> ServiceS
     return state.reported(want, State.DEGRADED, found.reason, text)
 
 
-def _failed_on_the_way_back(state: ServiceState, want: Want) -> ServiceState:
+def _failed_on_the_way_back(state: ServiceState, want: Binding) -> ServiceState:
     """Return the state with the report that a service failed on what an operator chose, if so.
 
     It has again what it had before the rollback, or else an older version. Only ``resume`` lets all

@@ -12,18 +12,18 @@ import hashlib
 from collections.abc import Iterable
 from dataclasses import replace
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import Hindrance, reason_of
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.actions import Annotate
-from bridge.model.blocked import Blocked
-from bridge.model.conditions import Hold
-from bridge.model.labels import BLOCKED, ROLL
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
-from bridge.model.timestamps import moment, timestamp
+from bridge.model.stored.marks import Blocked
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.labels import BLOCKED, ROLL
 
 PAUSE = (30.0, 600.0)
 AFTER_CHANGE = (5.0, 60.0)
@@ -31,10 +31,10 @@ AFTER_CHANGE = (5.0, 60.0)
 is seen to have changed, and where the nodes, the service or its configuration did."""
 
 
-LatestBlock = tuple[Mirror, Blocked]
+LatestBlock = tuple[SecretVersion, Blocked]
 
 
-def latest_block(service_id: str, wants: Iterable[Want]) -> LatestBlock | None:
+def latest_block(service_id: str, wants: Iterable[Binding]) -> LatestBlock | None:
     """Return the latest note on a blocked roll of a service, and the version that it is on."""
     found = (
         (mirror, mirror.blocks[service_id])
@@ -46,7 +46,7 @@ def latest_block(service_id: str, wants: Iterable[Want]) -> LatestBlock | None:
 
 
 def block(
-    state: ServiceState, open_rolls: Iterable[Want], hindrance: Hindrance, known: Situation
+    state: ServiceState, open_rolls: Iterable[Binding], hindrance: Hindrance, known: Context
 ) -> ServiceState:
     """Return the state with a blocked roll held and noted; the way back is held only.
 
@@ -72,7 +72,7 @@ def block(
     return state
 
 
-def _fares_better_before(service: Service, mirror: Mirror, hindrance: Hindrance) -> bool:
+def _fares_better_before(service: Service, mirror: SecretVersion, hindrance: Hindrance) -> bool:
     """Return whether the tasks of a service would start on what it had before a blocked roll.
 
     1. Somebody changed or scaled the service since: the cause would remain.
@@ -97,7 +97,7 @@ def _told(state: ServiceState, hindrance: Hindrance) -> ServiceState:
 
 
 def note_swarm_back(
-    state: ServiceState, back: Iterable[tuple[Want, Mirror]], error: str, known: Situation
+    state: ServiceState, back: Iterable[tuple[Binding, SecretVersion]], error: str, known: Context
 ) -> ServiceState:
     """Return the state with a note on a roll that Swarm rolled back: a task could not start."""
     service = state.service
@@ -112,12 +112,12 @@ def note_swarm_back(
     return state
 
 
-def _hold(want: Want, hindrance: Hindrance, service: str) -> Hold:
+def _hold(want: Binding, hindrance: Hindrance, service: str) -> Hold:
     return Hold(secret=want.name, reason=hindrance.reason, message=hindrance.why, service=service)
 
 
 def _mark(
-    state: ServiceState, hindrance: Hindrance, tries: int, known: Situation, *, back: bool
+    state: ServiceState, hindrance: Hindrance, tries: int, known: Context, *, back: bool
 ) -> Blocked:
     return Blocked(
         reason=hindrance.reason,
@@ -129,7 +129,7 @@ def _mark(
     )
 
 
-def _note(mirror: Mirror, state: ServiceState, mark: Blocked) -> Annotate:
+def _note(mirror: SecretVersion, state: ServiceState, mark: Blocked) -> Annotate:
     service = state.service
     gone = mirror.id not in service.secret_ids
     return Annotate.on(
@@ -170,7 +170,7 @@ def tried_again(state: ServiceState, now: float) -> dict[str, str]:
 
 
 def blocked(
-    state: ServiceState, want: Want, latest: LatestBlock | None, known: Situation
+    state: ServiceState, want: Binding, latest: LatestBlock | None, known: Context
 ) -> Hold | None:
     """Return the hold on a service whose roll was blocked, until it is tried again.
 
@@ -201,7 +201,7 @@ def blocked(
     )
 
 
-def _would_queue(state: ServiceState, want: Want, mark: Blocked, known: Situation) -> bool:
+def _would_queue(state: ServiceState, want: Binding, mark: Blocked, known: Context) -> bool:
     """Return whether a second task would wait in a slot, which may cost the one that runs.
 
     1. A task that a node refuses does not wait, and another version may let the next one start.
@@ -214,7 +214,7 @@ def _would_queue(state: ServiceState, want: Want, mark: Blocked, known: Situatio
 
 
 def _next_try(
-    state: ServiceState, want: Want, mirror: Mirror, mark: Blocked, known: Situation
+    state: ServiceState, want: Binding, mirror: SecretVersion, mark: Blocked, known: Context
 ) -> float:
     changed = mark.seen != _surroundings(state, known.swarm.nodes)
     first, longest = AFTER_CHANGE if changed or want.urgent else PAUSE

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from bridge.decide.services.wants import Want
-from bridge.model.mirror import Mirror
-from bridge.model.service import Service
-from bridge.model.timestamps import moment
+from bridge.decide.services.bindings import Binding
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.text.times import moment
 
 
-def changed_at(service: Service, mirrors: Iterable[Mirror]) -> float | None:
+def changed_at(service: Service, mirrors: Iterable[SecretVersion]) -> float | None:
     """Return when a roll of a service to one of these versions last began or ended.
 
     In seconds since the epoch; None where nobody has rolled it. Of a roll that Swarm rolled back,
@@ -28,7 +28,7 @@ def changed_at(service: Service, mirrors: Iterable[Mirror]) -> float | None:
     return max(changes, default=None)
 
 
-def changed_last(service: Service, wants: Collection[Want]) -> frozenset[str]:
+def changed_last(service: Service, wants: Collection[Binding]) -> frozenset[str]:
     """Return the names of the secrets that changed last at a service, several if in one update.
 
     Empty where that tells nothing: nobody has rolled it, or all changed at once.

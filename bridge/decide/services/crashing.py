@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from bridge.model.service import LATELY, Service, Task
+from bridge.model.swarm.service import LATELY, Service, Task
 
 
 @dataclass(frozen=True, slots=True)

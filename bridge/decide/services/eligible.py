@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.services import gates
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.blame import ROLLED_BACK
 from bridge.decide.services.blocked_rolls import latest_block
 from bridge.decide.services.gates import JustFound
 from bridge.decide.services.on_trial import one_at_a_time, waiting
 from bridge.decide.services.progress import overdue_at
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.conditions import Hold
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import MOVING, UpdateState
-from bridge.model.window import opening_of
+from bridge.model.swarm.service import MOVING, UpdateState
 
 NEARLY = 60.0
 """Seconds after its making for which a generation is waited for, so that it comes along."""
 
 
-def pass_gates(state: ServiceState, found: JustFound, known: Situation) -> ServiceState:
+def pass_gates(state: ServiceState, found: JustFound, known: Context) -> ServiceState:
     """Return the state with what may be rolled now in ``ready``, and all else held.
 
     All services have been judged by then: a version may have failed for another one.
@@ -49,10 +49,10 @@ def pass_gates(state: ServiceState, found: JustFound, known: Situation) -> Servi
 
 
 def _passed(
-    state: ServiceState, found: JustFound, known: Situation
-) -> tuple[ServiceState, list[Want]]:
+    state: ServiceState, found: JustFound, known: Context
+) -> tuple[ServiceState, list[Binding]]:
     """Return the wants that no gate holds, each for itself; the others are held."""
-    passed: list[Want] = []
+    passed: list[Binding] = []
     if not any(want.hold or want.swap for want in state.wants.values()):
         return state, passed
     ours, latest = _is_ours(state, known), latest_block(state.service.id, state.wants.values())
@@ -70,7 +70,7 @@ def _passed(
     return state.held(*holds), passed
 
 
-def _is_ours(state: ServiceState, known: Situation) -> bool:
+def _is_ours(state: ServiceState, known: Context) -> bool:
     """Return whether the service's latest update is one of ours, which a newer one may overtake.
 
     Swarm's rollback is let finish: whatever is sent into it could not be told from what it ends.
@@ -85,7 +85,7 @@ def _is_ours(state: ServiceState, known: Situation) -> bool:
     return any(record and record.frame in ("", service.frame) for record in records)
 
 
-def _apart(state: ServiceState, passed: list[Want]) -> tuple[ServiceState, tuple[Want, ...]]:
+def _apart(state: ServiceState, passed: list[Binding]) -> tuple[ServiceState, tuple[Binding, ...]]:
     """Return what moves together: suspects move alone.
 
     1. Suspects wait until nothing else moves, then take one turn each.
@@ -107,7 +107,7 @@ def _apart(state: ServiceState, passed: list[Want]) -> tuple[ServiceState, tuple
 
 
 def _awaited(
-    state: ServiceState, ready: tuple[Want, ...], found: JustFound, known: Situation
+    state: ServiceState, ready: tuple[Binding, ...], found: JustFound, known: Context
 ) -> str:
     """Return what shall come with the same update, in words; empty where nothing is to come.
 
@@ -127,7 +127,7 @@ def _awaited(
     return ""
 
 
-def _is_coming(want: Want, known: Situation) -> bool:
+def _is_coming(want: Binding, known: Context) -> bool:
     """Return whether another version is being made, which shall come with the same update."""
     if want.target.create:
         return True

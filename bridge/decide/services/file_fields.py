@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.context import Context
 from bridge.decide.services.blame import ROLLED_BACK
 from bridge.decide.services.state import ServiceState
-from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Chain, NoteState
-from bridge.model.conditions import Hold
+from bridge.model.cycle.actions import Chain, NoteState
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.swarm_view import SwarmView
-from bridge.model.wishes import FIELDS
+from bridge.model.stored.requests import FIELDS
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class FieldsAsked:
     refused: dict[str, str]
 
 
-def fields_asked(targets: Sequence[Target], known: Situation) -> FieldsAsked:
+def fields_asked(targets: Sequence[Target], known: Context) -> FieldsAsked:
     """Return the secrets whose file fields are applied at once."""
     if known.desired.apply_fields:
         return FieldsAsked(frozenset(secret.name for secret in known.desired.secrets), {})

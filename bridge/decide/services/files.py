@@ -34,13 +34,13 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import NamedTuple
 
-from bridge.model.conditions import Hold
-from bridge.model.desired import FileFields
-from bridge.model.names import is_hand_made
+from bridge.model.configuration.desired import FileFields
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import Reference, Service, is_in_the_way
-from bridge.model.spec import FileEdit, Swap, moved
-from bridge.model.swarm_view import SwarmView
+from bridge.model.swarm.service import Reference, Service, is_in_the_way
+from bridge.model.swarm.spec import FileEdit, Swap, moved
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import is_hand_made
 
 _NEW = ""
 """Stands for the id of the version that files move to."""

@@ -9,20 +9,20 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from math import inf
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.blocked_rolls import LatestBlock, blocked
 from bridge.decide.services.progress import overdue_at
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.conditions import Hold
-from bridge.model.memory import Memory
-from bridge.model.mirror import Mirror
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
-from bridge.model.service import MOVING, Kind, Service, UpdateState
-from bridge.model.set_aside import FAILURES, By
-from bridge.model.timestamps import moment, timestamp
-from bridge.model.window import opening_of
-from bridge.model.wishes import Pause, pause_of
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.requests import Pause, pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING, Kind, Service, UpdateState
+from bridge.model.text.times import moment, timestamp
 
 FIRST_DAMPING = 10.0
 """Seconds before a service is moved to the same version for the third time; then twice as long."""
@@ -54,9 +54,9 @@ class JustFound:
 
 def hold_of(
     state: ServiceState,
-    want: Want,
+    want: Binding,
     found: JustFound,
-    known: Situation,
+    known: Context,
     *,
     ours: bool,
     latest: LatestBlock | None,
@@ -80,7 +80,7 @@ def hold_of(
     )
 
 
-def paused(service: Service, want: Want, found: JustFound, known: Situation) -> Hold | None:
+def paused(service: Service, want: Binding, found: JustFound, known: Context) -> Hold | None:
     """Hold what an operator has paused or wishes.
 
     1. The state config is gone: what moves forward waits, since nobody knows what was paused.
@@ -102,7 +102,7 @@ def paused(service: Service, want: Want, found: JustFound, known: Situation) -> 
     return _hold(service, want, Reason.PAUSED, pause.text) if pause and not goes_back else None
 
 
-def _must_go_back(service: Service, want: Want, pause: Pause | None) -> bool:
+def _must_go_back(service: Service, want: Binding, pause: Pause | None) -> bool:
     """Return whether a service leaves its version all the same: it is down, or he wants that."""
     if not (want.back and want.held):
         return False
@@ -114,7 +114,7 @@ def _must_go_back(service: Service, want: Want, pause: Pause | None) -> bool:
     return pause is not None and mark.by == By.OPERATOR and since >= moment(pause.at, inf)
 
 
-def reruns(service: Service, want: Want) -> Hold | None:
+def reruns(service: Service, want: Binding) -> Hold | None:
     """Hold what an update would run again."""
     if not service.reruns:
         return None
@@ -127,7 +127,7 @@ def reruns(service: Service, want: Want) -> Hold | None:
     return _hold(service, want, Reason.WOULD_RERUN, message)
 
 
-def unproven(service: Service, want: Want) -> Hold | None:
+def unproven(service: Service, want: Binding) -> Hold | None:
     """Hold what would point a service at a generation that is not known to be alive and kept.
 
     What goes back goes back all the same: what it leaves has failed.
@@ -138,7 +138,7 @@ def unproven(service: Service, want: Want) -> Hold | None:
     return replace(hold, service=service.name)
 
 
-def busy(service: Service, want: Want, known: Situation) -> Hold | None:
+def busy(service: Service, want: Binding, known: Context) -> Hold | None:
     """Hold a service that is in somebody else's update.
 
     1. ``updating``, ``rollback_started``: it is under way, and passes by itself. It is not counted
@@ -159,7 +159,7 @@ def busy(service: Service, want: Want, known: Situation) -> Hold | None:
 
 
 def failed_elsewhere(
-    service: Service, want: Want, found: JustFound, known: Situation
+    service: Service, want: Binding, found: JustFound, known: Context
 ) -> Hold | None:
     """Hold services that have not begun with a version that failed for another one.
 
@@ -181,7 +181,9 @@ def failed_elsewhere(
     return _hold(service, want, Reason.FAILED_ELSEWHERE, message)
 
 
-def _suspected(service: Service, want: Want, mirror: Mirror, known: Situation) -> Hold | None:
+def _suspected(
+    service: Service, want: Binding, mirror: SecretVersion, known: Context
+) -> Hold | None:
     """Return the hold for a version that is yet to be tried alone on another service.
 
     Not if that service does not get the secret any more, or fails by itself: nobody would try it.
@@ -198,7 +200,7 @@ def _suspected(service: Service, want: Want, mirror: Mirror, known: Situation) -
     return replace(_hold(service, want, Reason.TRIED_ALONE, message), waits=True)
 
 
-def _fails_by_itself(service_id: str, want: Want) -> bool:
+def _fails_by_itself(service_id: str, want: Binding) -> bool:
     """Return whether a service was itself to blame, and has yet to recover on a good version."""
     mirrors = want.target.mirrors
     marks = ((mirror, mirror.asides.get(service_id)) for mirror in mirrors)
@@ -207,7 +209,7 @@ def _fails_by_itself(service_id: str, want: Want) -> bool:
     return any(good.order < newer.order for good in back for newer in acquitted)
 
 
-def outside_windows(service: Service, want: Want, known: Situation) -> Hold | None:
+def outside_windows(service: Service, want: Binding, known: Context) -> Hold | None:
     """Hold what would begin outside of the times at which rolls may begin."""
     opening = opening_of(known.rollout.windows, known.now)
     if opening is None or want.back or want.urgent or has_lost_it(service, want):
@@ -216,7 +218,7 @@ def outside_windows(service: Service, want: Want, known: Situation) -> Hold | No
     return replace(_hold(service, want, Reason.WINDOW_CLOSED, message), until=opening)
 
 
-def has_lost_it(service: Service, want: Want) -> bool:
+def has_lost_it(service: Service, want: Binding) -> bool:
     """Return whether a service was given a secret and does not have it any more.
 
     A stack deploy takes away each reference that the stack's file does not have, as that of a
@@ -227,7 +229,7 @@ def has_lost_it(service: Service, want: Want) -> bool:
     return not want.references and any(had)
 
 
-def moved_away(service: Service, want: Want, known: Situation) -> Hold | None:
+def moved_away(service: Service, want: Binding, known: Context) -> Hold | None:
     """Hold a service that somebody moved away from its version.
 
     1. With ``on_drift: hold``: until a newer version comes, or ``retry``. Not what goes back, nor
@@ -264,7 +266,7 @@ def moved_away(service: Service, want: Want, known: Situation) -> Hold | None:
     return replace(_hold(service, want, reason, message), until=until)
 
 
-def settling(wants: Iterable[Want], known: Situation) -> float:
+def settling(wants: Iterable[Binding], known: Context) -> float:
     """Return until when a service waits for changes that come together; now where it need not.
 
     It does not wait on a credential that ends.
@@ -276,7 +278,7 @@ def settling(wants: Iterable[Want], known: Situation) -> float:
     return max(now, min(max(seen) + rollout.settle, min(seen) + rollout.settle_max))
 
 
-def _seen(want: Want, memory: Memory, now: float) -> float:
+def _seen(want: Binding, memory: Memory, now: float) -> float:
     """Return when a change was seen; a process that has just begun goes by its Docker secret."""
     known = memory.seen.get(want.name)
     if known is None:
@@ -300,5 +302,5 @@ def damped(
     return recent[-1] + min(FIRST_DAMPING * 2.0 ** (len(recent) - 2), longest)
 
 
-def _hold(service: Service, want: Want, reason: Reason, message: str) -> Hold:
+def _hold(service: Service, want: Binding, reason: Reason, message: str) -> Hold:
     return Hold(secret=want.name, reason=reason, message=message, service=service.name)

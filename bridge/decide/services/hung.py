@@ -17,11 +17,11 @@ import re
 from collections.abc import Iterable
 
 from bridge.decide.services.progress import Progress
-from bridge.model.actions import WakeUpdater
-from bridge.model.memory import Watch
+from bridge.model.cycle.actions import WakeUpdater
+from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task, UpdateState
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import Service, Task, UpdateState
 
 PATIENCE = 5.0
 """Seconds without anything on its way, beyond those for which the engine itself waits."""

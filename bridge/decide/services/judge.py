@@ -8,25 +8,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.blame import judge_rollback_paused, judge_rollbacks, report_set_aside
 from bridge.decide.services.changed import changed_last
 from bridge.decide.services.observed import Observed, observe
 from bridge.decide.services.progress import Progress, is_coming_back, overdue_at
 from bridge.decide.services.rolling import begin_trial, judge_roll, with_trial
 from bridge.decide.services.state import ServiceState, notice_of, service_condition
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
 from bridge.decide.versions.failing import fails_after_all
-from bridge.model.conditions import Hold, ServiceCondition
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.conditions import Hold, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.model.service import MOVING, Service, UpdateState
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING, Service, UpdateState
 
 JUST = 3.0
 """Seconds for which a sent update is taken to be under way, whatever the engine reports of it."""
 
 
-def judge(service: Service, wants: Iterable[Want], known: Situation) -> ServiceState:
+def judge(service: Service, wants: Iterable[Binding], known: Context) -> ServiceState:
     """Return how one service is doing: how far is a roll of ours, is it healthy?"""
     wants = tuple(wants)
     open_rolls = tuple(want for want in wants if want.held and want.held.open_record(service.id))
@@ -54,7 +54,7 @@ def judge(service: Service, wants: Iterable[Want], known: Situation) -> ServiceS
 
 
 def _judge_tasks(
-    state: ServiceState, open_rolls: tuple[Want, ...], observed: Observed, known: Situation
+    state: ServiceState, open_rolls: tuple[Binding, ...], observed: Observed, known: Context
 ) -> ServiceState:
     """Return the state with what its tasks tell: on trial, in a roll of ours, or neither."""
     service = state.service
@@ -68,14 +68,14 @@ def _judge_tasks(
     return _judge_health(state, observed, known)
 
 
-def _is_updating(service: Service, known: Situation) -> bool:
+def _is_updating(service: Service, known: Context) -> bool:
     """Return whether the engine is at an update that should still end by itself."""
     if service.update not in MOVING:
         return False
     return known.now < overdue_at(service, known.memory, known.rollout, known.now)
 
 
-def _as_configured(service: Service, want: Want) -> ServiceCondition:
+def _as_configured(service: Service, want: Binding) -> ServiceCondition:
     """Return what follows from a want alone, before any task is looked at.
 
     1. There is no version, or the service has none.
@@ -94,7 +94,7 @@ def _as_configured(service: Service, want: Want) -> ServiceCondition:
     return service_condition(service, want, State.SYNCED, Reason.UP_TO_DATE)  # 3
 
 
-def _notices(service: Service, want: Want) -> Iterator[Hold]:
+def _notices(service: Service, want: Binding) -> Iterator[Hold]:
     """Yield what may be good to know of the files that a service has of a secret."""
     if want.changes and not want.swap:
         yield notice_of(service, want, Reason.FIELDS_CHANGED, _with_next_roll(want))
@@ -104,11 +104,11 @@ def _notices(service: Service, want: Want) -> Iterator[Hold]:
         yield notice_of(service, want, Reason.TEMPLATING_ENDS, want.ends)
 
 
-def _with_next_roll(want: Want) -> str:
+def _with_next_roll(want: Binding) -> str:
     return f"{', '.join(want.changes)} with the next roll"
 
 
-def _torn(state: ServiceState, open_rolls: tuple[Want, ...], now: float) -> ServiceState:
+def _torn(state: ServiceState, open_rolls: tuple[Binding, ...], now: float) -> ServiceState:
     """Hold a service that changed while it was looked at; nothing is known of its tasks.
 
     So it keeps its place in flight.
@@ -128,7 +128,7 @@ def _torn(state: ServiceState, open_rolls: tuple[Want, ...], now: float) -> Serv
     return replace(state.held(*holds), in_flight=any(not want.back for want in open_rolls))
 
 
-def _just_sent(service: Service, known: Situation) -> bool:
+def _just_sent(service: Service, known: Context) -> bool:
     """Return whether an update of ours is so fresh that the engine may not report it yet.
 
     ``UpdateStatus`` is absent for some milliseconds after every write.
@@ -137,7 +137,7 @@ def _just_sent(service: Service, known: Situation) -> bool:
     return sent is not None and known.now - sent < JUST
 
 
-def _judge_health(state: ServiceState, observed: Observed, known: Situation) -> ServiceState:
+def _judge_health(state: ServiceState, observed: Observed, known: Context) -> ServiceState:
     """Return the state of a service that nobody rolls now: has it all its tasks, and keeps them?"""
     service, progress, now = state.service, observed.progress, known.now
     if service.reruns or service.update in MOVING:
@@ -159,7 +159,7 @@ def _judge_health(state: ServiceState, observed: Observed, known: Situation) -> 
     return state
 
 
-def _fails(state: ServiceState, trouble: str, known: Situation) -> ServiceState:
+def _fails(state: ServiceState, trouble: str, known: Context) -> ServiceState:
     """Return the state of a service that fails though nobody rolls it.
 
     1. What changed last there is the first to suspect, and so is a version that is not good yet.
@@ -179,7 +179,7 @@ def _fails(state: ServiceState, trouble: str, known: Situation) -> ServiceState:
     return state
 
 
-def _way_back(want: Want, held: Mirror, service: Service, known: Situation) -> str:
+def _way_back(want: Binding, held: SecretVersion, service: Service, known: Context) -> str:
     """Return what helps a service that fails on a version which is not good yet, if it is at fault.
 
     The former one stays valid for that.

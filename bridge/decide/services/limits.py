@@ -9,18 +9,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.decision import one_by_one
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Chain, NoteState
-from bridge.model.conditions import Hold
+from bridge.model.cycle.actions import Chain, NoteState
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.wishes import APPROVED, Approval
+from bridge.model.stored.requests import APPROVED, Approval
 
 
-def hold_what_is_too_much(states: Sequence[ServiceState], known: Situation) -> list[ServiceState]:
+def hold_what_is_too_much(states: Sequence[ServiceState], known: Context) -> list[ServiceState]:
     """Return the states; if too many services would be rolled, what nobody approved is held."""
     approvals, most = known.swarm.approvals, known.desired.max_services
     if most is None:
@@ -38,7 +38,7 @@ def hold_what_is_too_much(states: Sequence[ServiceState], known: Situation) -> l
 def _held(
     state: ServiceState, counted: int, most: int, approvals: Mapping[str, Approval]
 ) -> ServiceState:
-    ready: list[Want] = []
+    ready: list[Binding] = []
     holds: list[Hold] = []
     for want in state.ready:
         if not _counts(want, approvals):
@@ -62,7 +62,7 @@ def _held(
     return replace(state.held(*holds), ready=tuple(ready))
 
 
-def _counts(want: Want, approvals: Mapping[str, Approval]) -> bool:
+def _counts(want: Binding, approvals: Mapping[str, Approval]) -> bool:
     """Return whether a want is part of a rollout that nobody approved and that has not begun."""
     mirror = want.mirror
     if want.swap is None or want.back or mirror is None:

@@ -12,22 +12,22 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from bridge.decide.context import Context
 from bridge.decide.decision import Decision, total
-from bridge.decide.services.apart import kept_apart
+from bridge.decide.services.bindings import wants_by_service
 from bridge.decide.services.eligible import pass_gates
 from bridge.decide.services.file_fields import carry_out_fields, fields_asked, refused_fields
 from bridge.decide.services.gates import JustFound
 from bridge.decide.services.judge import judge
+from bridge.decide.services.scheduler import give_turns
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.turns import give_turns
-from bridge.decide.services.wants import wants_by_service
-from bridge.decide.situation import Situation
-from bridge.decide.versions.not_understood import unread_service
+from bridge.decide.services.target_conflicts import kept_apart
 from bridge.decide.versions.target import Target, missing_service
-from bridge.model.conditions import Hold
-from bridge.model.probe import Verification
+from bridge.decide.versions.unreadable import unread_service
+from bridge.model.configuration.probe import Verification
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
+from bridge.model.swarm.service import Service
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,7 @@ class Services:
         return any(state.moving for state in self.states)
 
 
-def move_services(targets: Sequence[Target], wished: frozenset[str], known: Situation) -> Services:
+def move_services(targets: Sequence[Target], wished: frozenset[str], known: Context) -> Services:
     """Return how each service is doing, and the rolls that begin or go on now.
 
     Args:
@@ -93,7 +93,7 @@ def move_services(targets: Sequence[Target], wished: frozenset[str], known: Situ
     return Services(tuple(states), decision)
 
 
-def is_state_lost(known: Situation) -> bool:
+def is_state_lost(known: Context) -> bool:
     """Return whether the state config is gone though there are mirrors.
 
     What was paused is gone with it. Then everything is held: its loss must let nothing go on.
@@ -101,7 +101,7 @@ def is_state_lost(known: Situation) -> bool:
     return not known.swarm.has_state and any(known.mirrors)
 
 
-def _in_order(targets: Iterable[Target], known: Situation) -> list[Service]:
+def _in_order(targets: Iterable[Target], known: Context) -> list[Service]:
     """Return the services in the configuration's order, then all others by their names."""
     swarm = known.swarm
     listed = (m.service for target in targets for m in target.secret.services)
@@ -110,7 +110,7 @@ def _in_order(targets: Iterable[Target], known: Situation) -> list[Service]:
     return list({service.id: service for service in (*order.values(), *others)}.values())
 
 
-def _missing_services(targets: Iterable[Target], known: Situation) -> list[Hold]:
+def _missing_services(targets: Iterable[Target], known: Context) -> list[Hold]:
     """Return a hold for each service of the configuration that is not in the swarm."""
     return [
         unread_service(target.secret.name, mapping.service, known.swarm)

@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from math import inf
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.crashing import Crashing, crashing
 from bridge.decide.services.own import awaits_answer
 from bridge.decide.services.progress import (
@@ -17,12 +19,10 @@ from bridge.decide.services.progress import (
     watched,
 )
 from bridge.decide.services.verification import had_to_leave, result_of, verification_of
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.memory import Watch
-from bridge.model.probe import Verification
+from bridge.model.configuration.probe import Verification
+from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.service import Service, Task
+from bridge.model.swarm.service import Service, Task
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -76,7 +76,7 @@ class Observed:
         return self.lacks_tasks and self.progress.starts.hindered
 
 
-def observe(service: Service, wants: Iterable[Want], known: Situation) -> Observed:
+def observe(service: Service, wants: Iterable[Binding], known: Context) -> Observed:
     """Return how the tasks of a service are doing, and when they will have settled and baked."""
     trial = on_trial(service, known.swarm, known.instance)
     tasks = known.swarm.tasks_by_service.get(service.id, ())
@@ -101,7 +101,7 @@ def observe(service: Service, wants: Iterable[Want], known: Situation) -> Observ
 
 
 def _verified(
-    observed: Observed, service: Service, trial: frozenset[str], known: Situation
+    observed: Observed, service: Service, trial: frozenset[str], known: Context
 ) -> Observed:
     """Return what was observed with the result of its verification, where there is one to be."""
     if observed.baked_at is None or observed.baked_at > known.now:

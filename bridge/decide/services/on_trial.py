@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.gates import has_lost_it
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.wants import Want
-from bridge.model.conditions import Hold
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 
 
-def one_at_a_time(state: ServiceState, passed: list[Want]) -> tuple[ServiceState, list[Want]]:
+def one_at_a_time(state: ServiceState, passed: list[Binding]) -> tuple[ServiceState, list[Binding]]:
     """Return what may be sent now of what no gate holds; the rest waits for that.
 
     1. What goes back goes before anything else.
@@ -39,7 +39,9 @@ def one_at_a_time(state: ServiceState, passed: list[Want]) -> tuple[ServiceState
     return _while_on_trial(state, passed)
 
 
-def _while_on_trial(state: ServiceState, passed: list[Want]) -> tuple[ServiceState, list[Want]]:
+def _while_on_trial(
+    state: ServiceState, passed: list[Binding]
+) -> tuple[ServiceState, list[Binding]]:
     """Return what may be sent, by the cases 3 and 4 of ``one_at_a_time``."""
     trial = [want for want in state.wants.values() if want.name in state.on_trial]
     if not trial or any(_replaces(state, want) for want in passed):  # 3
@@ -51,22 +53,22 @@ def _while_on_trial(state: ServiceState, passed: list[Want]) -> tuple[ServiceSta
     return (state, passed) if urgent else _first(state, [], passed, message)  # 4
 
 
-def waiting(want: Want, state: ServiceState, reason: Reason, message: str) -> Hold:
+def waiting(want: Binding, state: ServiceState, reason: Reason, message: str) -> Hold:
     """Return the hold of a change that goes on by itself."""
     service = state.service.name
     return Hold(secret=want.name, reason=reason, message=message, service=service, waits=True)
 
 
 def _first(
-    state: ServiceState, chosen: list[Want], passed: Iterable[Want], message: str
-) -> tuple[ServiceState, list[Want]]:
+    state: ServiceState, chosen: list[Binding], passed: Iterable[Binding], message: str
+) -> tuple[ServiceState, list[Binding]]:
     names = {want.name for want in chosen}
     others = (want for want in passed if want.name not in names)
     holds = (waiting(want, state, Reason.WAITING_FOR_TURN, message) for want in others)
     return state.held(*holds), chosen
 
 
-def _may_help(state: ServiceState, want: Want) -> bool:
+def _may_help(state: ServiceState, want: Binding) -> bool:
     """Return whether it replaces what the service goes back to, or was found to fail on.
 
     A suspect cannot help a service that stays down: it is only tried on a healthy one.
@@ -77,12 +79,12 @@ def _may_help(state: ServiceState, want: Want) -> bool:
     return record is not None and (record.back or not state.moving)
 
 
-def _replaces(state: ServiceState, want: Want) -> bool:
+def _replaces(state: ServiceState, want: Binding) -> bool:
     """Return whether it replaces a version on trial, or must not wait for one."""
     leased = want.held.leased if want.held else None
     leaked = leased is not None and bool(leased.at_once)
     return want.name in state.on_trial or leaked or has_lost_it(state.service, want)
 
 
-def _names(wants: Iterable[Want]) -> str:
+def _names(wants: Iterable[Binding]) -> str:
     return ", ".join(want.held.docker_name for want in wants if want.held)

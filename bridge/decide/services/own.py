@@ -15,15 +15,15 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.context import Context
 from bridge.decide.services.state import ServiceState
-from bridge.decide.situation import Situation
-from bridge.model.actions import rolled_service
+from bridge.model.cycle.actions import rolled_service
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.vault_view import Unreadable
+from bridge.model.swarm.service import Service
+from bridge.model.vault.view import Unreadable
 
 
-def is_own(service: Service, known: Situation) -> bool:
+def is_own(service: Service, known: Context) -> bool:
     """Return whether this bridge is a task of a service."""
     task = known.swarm.own_task
     return task is not None and task.service_id == service.id
@@ -59,7 +59,7 @@ class LastTurn:
         return f"it is the bridge's own service, and comes after {', '.join(self.before)}"
 
 
-def last_turn(states: Sequence[ServiceState], known: Situation) -> LastTurn:
+def last_turn(states: Sequence[ServiceState], known: Context) -> LastTurn:
     """Return the turn of the bridge's own service.
 
     What goes back, as it failed, waits for nobody. Nor does the own service wait for one whose
@@ -84,7 +84,7 @@ def _is_older(state: ServiceState, since: float) -> bool:
     return any(mirror.created <= since for mirror in (*ready, *rolled))
 
 
-def awaits_answer(service: Service, on_trial: Collection[str], known: Situation) -> bool:
+def awaits_answer(service: Service, on_trial: Collection[str], known: Context) -> bool:
     """Return whether Vault has yet to answer the bridge that runs on a version (case 2).
 
     Args:
@@ -96,7 +96,7 @@ def awaits_answer(service: Service, on_trial: Collection[str], known: Situation)
     return all(isinstance(each, Unreadable) and each.away for each in seen)
 
 
-def refused_login(service: Service, on_trial: Collection[str], known: Situation) -> str:
+def refused_login(service: Service, on_trial: Collection[str], known: Context) -> str:
     """Return why a version fails on the bridge's own service (case 3); empty where it does not."""
     if not _runs_on(service, on_trial, known):
         return ""
@@ -106,7 +106,7 @@ def refused_login(service: Service, on_trial: Collection[str], known: Situation)
     return ""
 
 
-def _runs_on(service: Service, on_trial: Collection[str], known: Situation) -> bool:
+def _runs_on(service: Service, on_trial: Collection[str], known: Context) -> bool:
     task = known.swarm.own_task
     if task is None or task.service_id != service.id:
         return False

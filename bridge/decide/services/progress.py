@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.services.task_errors import latest_error
-from bridge.model.desired import Rollout
-from bridge.model.memory import Memory, Watch
-from bridge.model.service import MOVING, UNFINISHED, Service, Task, UpdateState
-from bridge.model.swarm_view import SwarmView
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.memory import Memory, Watch
+from bridge.model.swarm.service import MOVING, UNFINISHED, Service, Task, UpdateState
+from bridge.model.swarm.view import SwarmView
 
 LONGEST_START = 5.0
 """Seconds for which a task that cannot be started is called ``starting`` at most."""

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from bridge.decide.context import Context
 from bridge.decide.services.state import ServiceState
-from bridge.decide.situation import Situation
 from bridge.decide.versions.failing import fails_after_all
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Annotate
-from bridge.model.labels import ASKED, BLOCKED, GOOD, ROLL
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ASKED, BLOCKED, GOOD, ROLL
 
 
-def good_mark(target: Target, states: Sequence[ServiceState], known: Situation) -> list[Annotate]:
+def good_mark(target: Target, states: Sequence[ServiceState], known: Context) -> list[Annotate]:
     """Return the mark that the newest version is good: every service has converged and baked.
 
     Services that are never rolled (jobs) do not count. A version that no task has run is not good
@@ -44,7 +44,7 @@ def good_mark(target: Target, states: Sequence[ServiceState], known: Situation) 
     ]
 
 
-def _is_done(state: ServiceState, name: str, newest: Mirror, known: Situation) -> bool:
+def _is_done(state: ServiceState, name: str, newest: SecretVersion, known: Context) -> bool:
     """Return whether a service has converged and baked on a version, as far as it has tasks.
 
     Not if it has failed on it since.
@@ -59,16 +59,14 @@ def _is_done(state: ServiceState, name: str, newest: Mirror, known: Situation) -
     return not fails_after_all(state.service, newest, known.swarm, known.now)
 
 
-def _has_run(state: ServiceState, newest: Mirror) -> bool:
+def _has_run(state: ServiceState, newest: SecretVersion) -> bool:
     """Return whether a service that is done with a version has had tasks on it."""
     service = state.service
     ran = newest.rolled(service.id) or service.desired_tasks > 0
     return ran and not newest.untried(service.id)
 
 
-def commands_over(
-    target: Target, states: Sequence[ServiceState], known: Situation
-) -> list[Annotate]:
+def commands_over(target: Target, states: Sequence[ServiceState], known: Context) -> list[Annotate]:
     """Return the notes that drop operators' commands which no service has to follow any more.
 
     So it is where each is on the newest version that it may have, and none is being rolled. Until
@@ -94,9 +92,7 @@ def _rests(state: ServiceState, target: Target) -> bool:
     return on and not any(mirror.open_record(service.id) for mirror in target.own)
 
 
-def records_over(
-    target: Target, states: Sequence[ServiceState], known: Situation
-) -> list[Annotate]:
+def records_over(target: Target, states: Sequence[ServiceState], known: Context) -> list[Annotate]:
     """Return the notes that drop open records which nothing will close: the service moved on."""
     if known.swarm.blind:
         return []
@@ -104,7 +100,7 @@ def records_over(
         return []
     services = _services(target, states)
 
-    def over(mirror: Mirror) -> list[str]:
+    def over(mirror: SecretVersion) -> list[str]:
         open_rolls = [place for place in mirror.records if mirror.open_record(place)]
         return [p for p in open_rolls if _record_is_over(target, mirror.id, services.get(p), p)]
 
@@ -117,7 +113,7 @@ def blocks_over(target: Target, states: Sequence[ServiceState]) -> list[Annotate
         return []
     services = _services(target, states)
 
-    def over(mirror: Mirror) -> list[str]:
+    def over(mirror: SecretVersion) -> list[str]:
         return [p for p in mirror.blocks if _block_is_over(mirror, target, services.get(p), p)]
 
     return _dropped(target, over, BLOCKED, "blocked rolls to it that are over are forgotten")
@@ -129,7 +125,7 @@ def _services(target: Target, states: Sequence[ServiceState]) -> dict[str, Servi
 
 
 def _dropped(
-    target: Target, over: Callable[[Mirror], list[str]], prefix: str, why: str
+    target: Target, over: Callable[[SecretVersion], list[str]], prefix: str, why: str
 ) -> list[Annotate]:
     """Return one note for each mirror that has labels of services which are over."""
     found = ((mirror, over(mirror)) for mirror in target.own)
@@ -165,7 +161,7 @@ def _record_is_over(
 
 
 def _block_is_over(
-    mirror: Mirror, target: Target, service: Service | None, service_id: str
+    mirror: SecretVersion, target: Target, service: Service | None, service_id: str
 ) -> bool:
     if service is None or mirror in target.others:
         return True

@@ -7,17 +7,17 @@ repaired what the deploy did, it is the deploy's: with an old version, or withou
 
 from __future__ import annotations
 
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.gates import has_lost_it
 from bridge.decide.services.state import ServiceState
-from bridge.decide.services.wants import Want
-from bridge.model.actions import Annotate
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.set_aside import By, aside_label
+from bridge.model.stored.marks import By, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
 
 
-def is_repair(service: Service, want: Want, mirror: Mirror) -> bool:
+def is_repair(service: Service, want: Binding, mirror: SecretVersion) -> bool:
     """Return whether a roll to a version only repairs what somebody changed by hand.
 
     Not so what goes back, what changes files alone, and what follows an operator's command.
@@ -30,7 +30,7 @@ def is_repair(service: Service, want: Want, mirror: Mirror) -> bool:
     return goes_on or was_there or has_lost_it(service, want)
 
 
-def speaks_against(service: Service, want: Want, left: Mirror) -> bool:
+def speaks_against(service: Service, want: Binding, left: SecretVersion) -> bool:
     """Return whether ``docker service rollback`` is an operator's word against the version left.
 
     1. The credential of the older version is over: the service would stay broken.
@@ -47,7 +47,7 @@ def speaks_against(service: Service, want: Want, left: Mirror) -> bool:
     return not forward  # 3, 4
 
 
-def taken_back(state: ServiceState, want: Want) -> ServiceState:
+def taken_back(state: ServiceState, want: Binding) -> ServiceState:
     """Return the state of a service that a second ``docker service rollback`` moved forward again.
 
     What the first one said of its version is over then.

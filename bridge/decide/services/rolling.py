@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
 from bridge.decide.services.blame import judge_failure
 from bridge.decide.services.blocked_rolls import block
 from bridge.decide.services.hung import is_excused, wake_of
@@ -19,20 +21,17 @@ from bridge.decide.services.own import refused_login
 from bridge.decide.services.progress import end_looked_for_at, failure_of, timeout_at
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import hindrance_of
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.actions import Annotate
-from bridge.model.blocked import Blocked
-from bridge.model.labels import BLOCKED, ROLL
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason, State
-from bridge.model.service import UNFINISHED, Service
-from bridge.model.set_aside import By, aside_label
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import Blocked, By, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import UNFINISHED, Service
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import BLOCKED, ROLL
 
 
 def judge_roll(
-    state: ServiceState, open_rolls: tuple[Want, ...], observed: Observed, known: Situation
+    state: ServiceState, open_rolls: tuple[Binding, ...], observed: Observed, known: Context
 ) -> ServiceState:
     """Return the state with the next step of the roll that is under way.
 
@@ -71,7 +70,7 @@ def judge_roll(
     return _under_way(state, rolled, observed, known)  # 6
 
 
-def _is_job(service: Service, held: Sequence[Mirror], observed: Observed) -> bool:
+def _is_job(service: Service, held: Sequence[SecretVersion], observed: Observed) -> bool:
     """Return whether a rollout is done although no task stays up.
 
     A server may exit with 0 on a bad version too, so that alone is not enough.
@@ -91,13 +90,13 @@ def _is_job(service: Service, held: Sequence[Mirror], observed: Observed) -> boo
     return _scaled_up(service, held) or (service.completed and (failed_before or always))
 
 
-def _staying(open_rolls: Iterable[Want]) -> tuple[Want, ...]:
+def _staying(open_rolls: Iterable[Binding]) -> tuple[Binding, ...]:
     """Return the wants without those that can go back to another version."""
     return tuple(want for want in open_rolls if not (want.back and want.swap))
 
 
 def _leaving(
-    state: ServiceState, stays: tuple[Want, ...], observed: Observed, known: Situation
+    state: ServiceState, stays: tuple[Binding, ...], observed: Observed, known: Context
 ) -> ServiceState:
     """Return the state of a service on versions that are set aside.
 
@@ -123,7 +122,7 @@ def _leaving(
 
 
 def _failure(
-    state: ServiceState, held: Sequence[Mirror], observed: Observed, known: Situation
+    state: ServiceState, held: Sequence[SecretVersion], observed: Observed, known: Context
 ) -> str:
     """Return why the roll that is under way has failed; empty while it may still succeed.
 
@@ -148,13 +147,13 @@ def _failure(
     return found or refused or observed.refuted
 
 
-def _scaled_up(service: Service, held: Iterable[Mirror]) -> bool:
+def _scaled_up(service: Service, held: Iterable[SecretVersion]) -> bool:
     """Return whether the tasks of a service are its first ones on a version."""
     records = (mirror.open_record(service.id) for mirror in held)
     return any(record and record.untried for record in records)
 
 
-def with_trial(state: ServiceState, open_rolls: tuple[Want, ...], now: float) -> ServiceState:
+def with_trial(state: ServiceState, open_rolls: tuple[Binding, ...], now: float) -> ServiceState:
     """Return the state with the names of the secrets whose version has yet to prove itself there.
 
     The service is under way, bakes, or what was just found of it has yet to be written down.
@@ -165,13 +164,13 @@ def with_trial(state: ServiceState, open_rolls: tuple[Want, ...], now: float) ->
     return replace(state, on_trial=frozenset(want.name for want in undecided))
 
 
-def _noted_block(held: Iterable[Mirror], service: Service) -> Blocked | None:
+def _noted_block(held: Iterable[SecretVersion], service: Service) -> Blocked | None:
     """Return what was noted before on a blocked roll of a service to the versions that it is on."""
     return next((found for mirror in held if (found := mirror.block_for(service.id))), None)
 
 
 def _under_way(
-    state: ServiceState, open_rolls: tuple[Want, ...], observed: Observed, known: Situation
+    state: ServiceState, open_rolls: tuple[Binding, ...], observed: Observed, known: Context
 ) -> ServiceState:
     """Return the state of a service whose tasks are being replaced, or whose updater hangs."""
     hung, progress = state.wake_updater, observed.progress
@@ -190,7 +189,7 @@ def _has_baked(state: ServiceState, now: float) -> bool:
 
 
 def _baking(
-    state: ServiceState, open_rolls: tuple[Want, ...], observed: Observed, now: float
+    state: ServiceState, open_rolls: tuple[Binding, ...], observed: Observed, now: float
 ) -> ServiceState:
     """Return the state of a service that has converged: it bakes, or its roll is done."""
     settled = observed.settled_at
@@ -206,7 +205,7 @@ def _baking(
     return replace(state.waking(settled), in_flight=now < settled)
 
 
-def begin_trial(state: ServiceState, untried: Iterable[Want], now: float) -> ServiceState:
+def begin_trial(state: ServiceState, untried: Iterable[Binding], now: float) -> ServiceState:
     """Return the state of a service that has tasks again, on versions that none has run there.
 
     Their rolls go on, as if they had just begun: they may still fail, and go back then.
@@ -232,7 +231,7 @@ def begin_trial(state: ServiceState, untried: Iterable[Want], now: float) -> Ser
     return replace(state, in_flight=True, has_open_roll=True)
 
 
-def _done(want: Want, service: Service, now: float) -> Annotate:
+def _done(want: Binding, service: Service, now: float) -> Annotate:
     """Return the note that closes the record of a roll."""
     if want.held is None:
         raise AssertionError("a roll under way holds a mirror")

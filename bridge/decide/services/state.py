@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.services.wants import Want
-from bridge.model.actions import Annotate, WakeUpdater
-from bridge.model.conditions import Hold, ServiceCondition
-from bridge.model.probe import Verification
+from bridge.decide.services.bindings import Binding
+from bridge.model.configuration.probe import Verification
+from bridge.model.cycle.actions import Annotate, WakeUpdater
+from bridge.model.cycle.conditions import Hold, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
+from bridge.model.swarm.service import Service
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -38,7 +38,7 @@ class ServiceState:
     """
 
     service: Service
-    wants: Mapping[str, Want]
+    wants: Mapping[str, Binding]
     in_flight: bool = False
     has_open_roll: bool = False
     on_trial: frozenset[str] = frozenset()
@@ -49,7 +49,7 @@ class ServiceState:
     went_back: frozenset[str] = frozenset()
     baked_at: float | None = None
     verification: Verification | None = None
-    ready: tuple[Want, ...] = ()
+    ready: tuple[Binding, ...] = ()
     wake_updater: WakeUpdater | None = None
     notes: tuple[Annotate, ...] = ()
     holds: tuple[Hold, ...] = ()
@@ -83,7 +83,9 @@ class ServiceState:
             wake=self.wake,
         )
 
-    def reported(self, want: Want, state: State, reason: Reason, message: str = "") -> ServiceState:
+    def reported(
+        self, want: Binding, state: State, reason: Reason, message: str = ""
+    ) -> ServiceState:
         """Return the state with the condition of one secret set; the latest one counts."""
         condition = service_condition(self.service, want, state, reason, message)
         return replace(self, conditions={**self.conditions, want.name: condition})
@@ -114,12 +116,12 @@ class ServiceState:
         """Return the state with labels that are to be written."""
         return replace(self, notes=(*self.notes, *notes))
 
-    def noticed(self, want: Want, reason: Reason, message: str) -> ServiceState:
+    def noticed(self, want: Binding, reason: Reason, message: str) -> ServiceState:
         """Return the state with something that may be good to know."""
         notice = notice_of(self.service, want, reason, message)
         return replace(self, notices=(*self.notices, notice))
 
-    def forced(self, want: Want, despite: str) -> ServiceState:
+    def forced(self, want: Binding, despite: str) -> ServiceState:
         """Return the state with the notice that an expiry overrides what would hold a roll."""
         message = f"{want.urgent}, so it is rolled though {despite}"
         return self.noticed(want, Reason.FORCED_BY_EXPIRY, message)
@@ -134,7 +136,7 @@ class ServiceState:
 
 
 def service_condition(
-    service: Service, want: Want, state: State, reason: Reason, message: str = ""
+    service: Service, want: Binding, state: State, reason: Reason, message: str = ""
 ) -> ServiceCondition:
     """Return what is reported of a service with regard to one secret."""
     version = want.held.identity.version if want.held else None
@@ -143,6 +145,6 @@ def service_condition(
     )
 
 
-def notice_of(service: Service, want: Want, reason: Reason, message: str) -> Hold:
+def notice_of(service: Service, want: Binding, reason: Reason, message: str) -> Hold:
     """Return something about a service and one secret that may be good to know."""
     return Hold(secret=want.name, reason=reason, message=message, service=service.name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bridge.model.service import Task
+from bridge.model.swarm.service import Task
 
 NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
 """What is reported instead: the engine stops a container whose health check fails.

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 
 from bridge.decide.services.hung import PATIENCE
 from bridge.decide.services.progress import Progress, Starts
-from bridge.model.blocked import Blocked
-from bridge.model.memory import Watch
+from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.service import START_FAILED, Service, Task, UpdateState
+from bridge.model.stored.marks import Blocked
+from bridge.model.swarm.service import START_FAILED, Service, Task, UpdateState
 
 _STOPPED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
 _NO_IMAGE = re.compile(

@@ -14,14 +14,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from bridge.decide.services.wants import Want
-from bridge.decide.situation import Situation
-from bridge.model.probe import OPEN, Verification, Verified, probe_for
-from bridge.model.service import Service
+from bridge.decide.context import Context
+from bridge.decide.services.bindings import Binding
+from bridge.model.configuration.probe import OPEN, Verification, Verified, probe_for
+from bridge.model.swarm.service import Service
 
 
 def verification_of(
-    service: Service, on_trial: Collection[str], tasks: Collection[str], known: Situation
+    service: Service, on_trial: Collection[str], tasks: Collection[str], known: Context
 ) -> Verification | None:
     """Return what is to be verified of a service that has baked; None where nothing is.
 
@@ -37,12 +37,12 @@ def verification_of(
     return Verification(service.name, subject | frozenset(tasks), probe) if subject else None  # 3
 
 
-def result_of(verification: Verification, known: Situation) -> Verified:
+def result_of(verification: Verification, known: Context) -> Verified:
     """Return what is known of a verification."""
     return known.world.verified.get(verification, OPEN)
 
 
-def had_to_leave(service: Service, wants: Iterable[Want]) -> bool:
+def had_to_leave(service: Service, wants: Iterable[Binding]) -> bool:
     """Return whether what a service would go back to ends, or has ended (case 4)."""
     rolled = ((want, want.held.open_record(service.id)) for want in wants if want.held)
     return any(record and record.before_ids & want.target.urgent.keys() for want, record in rolled)

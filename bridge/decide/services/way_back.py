@@ -6,15 +6,15 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.decide.versions.target import Target
-from bridge.model.mirror import Mirror
-from bridge.model.service import Service
-from bridge.model.set_aside import By
-from bridge.model.swarm_view import SwarmView
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
 
 
 def before_blocked_roll(
-    service: Service, target: Target, held: Mirror, swarm: SwarmView
-) -> Mirror | None:
+    service: Service, target: Target, held: SecretVersion, swarm: SwarmView
+) -> SecretVersion | None:
     """Return the version that a blocked roll goes back to; None for what its record names.
 
     The engine keeps tasks only on their own Spec. Any other version needs new ones, which do not
@@ -37,7 +37,7 @@ def before_blocked_roll(
     return next(iter(usable), None)  # 4
 
 
-def _usable_below(held: Mirror, service: Service, target: Target) -> list[Mirror]:
+def _usable_below(held: SecretVersion, service: Service, target: Target) -> list[SecretVersion]:
     """Return the older versions that a service may have: newest first, what has failed last."""
     older = (m for m in target.mirrors if m.order < held.order)
     usable = (m for m in older if m.id not in target.ended and not m.aside_for(service.id))
@@ -50,7 +50,7 @@ def _running_on(service: Service, swarm: SwarmView) -> set[str]:
 
 
 def restored(
-    service: Service, target: Target, mirror: Mirror | None, held: Mirror
+    service: Service, target: Target, mirror: SecretVersion | None, held: SecretVersion
 ) -> tuple[Mapping[str, Any], ...] | None:
     """Return the references that are put back as the record has them; None where none are.
 
@@ -80,7 +80,9 @@ def ids_of(references: tuple[Mapping[str, Any], ...]) -> set[str]:
     return {ref["SecretID"] for ref in references}
 
 
-def _may_go_before(before: tuple[Mapping[str, Any], ...], mirror: Mirror, target: Target) -> bool:
+def _may_go_before(
+    before: tuple[Mapping[str, Any], ...], mirror: SecretVersion, target: Target
+) -> bool:
     """Return whether a service goes to what it had, rather than to the newest that may be used.
 
     So it is where both are one, and where it had a version that Vault was restored to before: on

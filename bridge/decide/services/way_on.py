@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from bridge.decide.versions.target import Target
-from bridge.model.conditions import Hold
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.set_aside import By
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
 
 
-def last_resort(service: Service, target: Target, held: Mirror) -> Mirror | None:
+def last_resort(service: Service, target: Target, held: SecretVersion) -> SecretVersion | None:
     """Return a good version on which the service was unhealthy by its own fault, if there is any.
 
     So it is where Swarm takes our own going back for a failed update, and rolls that back: to the
@@ -29,13 +29,13 @@ def last_resort(service: Service, target: Target, held: Mirror) -> Mirror | None
     return None
 
 
-def has_suspect(service: Service, target: Target, held: Mirror) -> bool:
+def has_suspect(service: Service, target: Target, held: SecretVersion) -> bool:
     """Return whether another version than the one that it is on has yet to be tried alone there."""
     suspect = target.suspect_for(service.id)
     return suspect is not None and suspect != held
 
 
-def no_way_back(service: Service, target: Target, held: Mirror, why: str) -> Hold:
+def no_way_back(service: Service, target: Target, held: SecretVersion, why: str) -> Hold:
     """Return the hold of a service that should leave its version, and has no other to go to.
 
     Args:
@@ -71,6 +71,6 @@ def way_on(target: Target, service_id: str) -> str:
     return ""
 
 
-def _has_failed(mirror: Mirror, service_id: str) -> bool:
+def _has_failed(mirror: SecretVersion, service_id: str) -> bool:
     mark = mirror.asides.get(service_id)
     return mark is not None and mark.by != By.OPERATOR

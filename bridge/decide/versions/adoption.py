@@ -14,19 +14,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
-from bridge.decide.situation import Situation
+from bridge.decide.context import Context
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Annotate
-from bridge.model.desired import DesiredSecret
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import BY_HAND, Identity, made_by_hand
-from bridge.model.labels import ADOPTED, GOOD, PREFIX, SAME, SHAPE, labels_of
-from bridge.model.names import is_hand_made
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import Unreadable
-from bridge.model.wishes import Wish
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import OperatorRequest
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Unreadable
+from bridge.model.versions.identity import BY_HAND, Identity, made_by_hand
+from bridge.model.versions.labels import ADOPTED, GOOD, PREFIX, SAME, SHAPE, labels_of
+from bridge.model.versions.names import is_hand_made
 
 
 def made_for(
@@ -75,7 +75,9 @@ def in_the_way(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView
     return ""
 
 
-def adoption(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, ...] | str | None:
+def adoption(
+    target: Target, wish: OperatorRequest, known: Context
+) -> tuple[Annotate, ...] | str | None:
     """Return the notes that adopt Docker secrets, why they cannot be, or None while Vault is down.
 
     It can be repeated after a crash: what was written then is there, and the rest is written.
@@ -106,7 +108,7 @@ def adoption(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, ..
 
 
 def _notes(
-    target: Target, wish: Wish, new: Mapping[str, Identity], known: Situation
+    target: Target, wish: OperatorRequest, new: Mapping[str, Identity], known: Context
 ) -> Iterator[Annotate]:
     """Yield one note for each Docker secret that gets labels, the oldest version first.
 
@@ -145,7 +147,7 @@ def _notes(
 
 
 def _left_behind(
-    wish: Wish, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
+    wish: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> dict[str, dict[str, str]]:
     """Return the marks that keep services on the adopted version that they are on, by id."""
     marks: dict[str, dict[str, str]] = {secret_id: {} for secret_id in order}
@@ -153,7 +155,7 @@ def _left_behind(
         held = order.get(each.secret_id)
         for service in swarm.services_by_secret.get(each.secret_id, ()) if held else ():
             why = f"{service.name} was on an older version when that was adopted"
-            mark = SetAside(By.OPERATOR, wish.at, why).write()
+            mark = Quarantine(By.OPERATOR, wish.at, why).write()
             for secret_id, other in order.items():
                 if held and held < other:
                     marks[secret_id][aside_label(service.id)] = mark

@@ -8,14 +8,16 @@ from bridge.decide.versions.drift import left_by_hand
 from bridge.decide.versions.former import chosen
 from bridge.decide.versions.lifted import lifted
 from bridge.decide.versions.pending import cancelled, joined
-from bridge.model.identity import BY_HAND
-from bridge.model.mirror import Mirror
-from bridge.model.set_aside import By
-from bridge.model.swarm_view import SwarmView
-from bridge.model.wishes import Do, Wish, pause_of, way_to_resume
+from bridge.model.stored.marks import By
+from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.identity import BY_HAND
 
 
-def cautions(name: str, wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> Iterator[str]:
+def cautions(
+    name: str, wish: OperatorRequest, own: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
     """Yield sentences on what the command cancels, and on what may not be as he expects.
 
     Args:
@@ -39,7 +41,9 @@ def cautions(name: str, wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> 
         yield from what_stays(wish, own, swarm)
 
 
-def way_back(name: str, wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> str:
+def way_back(
+    name: str, wish: OperatorRequest, own: Sequence[SecretVersion], swarm: SwarmView
+) -> str:
     """Return what a ``rollback`` does with services, which may all have that version already."""
     to = chosen(own, wish)
     what = wish.secret if wish.to == BY_HAND else f"version {wish.to} of {name}"
@@ -51,7 +55,7 @@ def way_back(name: str, wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> 
     return f"Services will be rolled back to {what} and stay there."
 
 
-def what_is_retried(name: str, own: Sequence[Mirror], swarm: SwarmView) -> str:
+def what_is_retried(name: str, own: Sequence[SecretVersion], swarm: SwarmView) -> str:
     """Return what a ``retry`` does; empty where there is nothing to retry.
 
     What failed is not rolled again where there is a newer version, as a corrected one.
@@ -67,7 +71,9 @@ def what_is_retried(name: str, own: Sequence[Mirror], swarm: SwarmView) -> str:
     return f"No service is rolled to {names} again: {newest.docker_name} is newer."
 
 
-def _of_nodes_that_are_down(name: str, own: Sequence[Mirror], swarm: SwarmView) -> Iterator[str]:
+def _of_nodes_that_are_down(
+    name: str, own: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
     """Yield what keeps a credential valid that is to end at once."""
     if any(task.lost for mirror in own for task in swarm.tasks_by_secret.get(mirror.id, ())):
         yield (
@@ -77,7 +83,7 @@ def _of_nodes_that_are_down(name: str, own: Sequence[Mirror], swarm: SwarmView) 
         )
 
 
-def _of_going_back(to: Mirror | None, swarm: SwarmView) -> Iterator[str]:
+def _of_going_back(to: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
     """Yield why services may fail on the version that they go back to."""
     if to is None:
         return
@@ -94,7 +100,9 @@ def _of_going_back(to: Mirror | None, swarm: SwarmView) -> Iterator[str]:
         )
 
 
-def what_stays(wish: Wish, own: Sequence[Mirror], swarm: SwarmView) -> Iterator[str]:
+def what_stays(
+    wish: OperatorRequest, own: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
     """Yield where the newest version stays set aside, with the command that changes that."""
     newest = next((mirror for mirror in own if not mirror.outlived), None)
     if newest is None:

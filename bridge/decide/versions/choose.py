@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from bridge.decide.backoffs import backoff_of, trying_again
+from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.situation import Situation
-from bridge.decide.versions.not_understood import not_understood, with_unread
-from bridge.decide.versions.second_look import many_missing, with_second_look
+from bridge.decide.versions.confirmation import many_missing, with_second_look
 from bridge.decide.versions.target import Target, find_target
-from bridge.model.actions import Chain, NoteState
+from bridge.decide.versions.unreadable import not_understood, with_unread
+from bridge.model.cycle.actions import Chain, NoteState
 from bridge.model.reasons import Reason
 
 
@@ -38,7 +38,7 @@ class Versions:
     decision: Decision
 
 
-def find_targets(known: Situation) -> tuple[list[Target], bool]:
+def find_targets(known: Context) -> tuple[list[Target], bool]:
     """Return the target of each secret by what Vault has, and whether much is gone at once."""
     found = [
         find_target(secret, known.instance, known.world, known.memory, known.now)
@@ -48,7 +48,7 @@ def find_targets(known: Situation) -> tuple[list[Target], bool]:
     return [with_second_look(target, known.memory, known.vault) for target in found], frozen
 
 
-def choose_versions(targets: Iterable[Target], known: Situation, *, frozen: bool) -> Versions:
+def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) -> Versions:
     """Return the version of each name, and what is made for it now.
 
     Args:
@@ -69,7 +69,7 @@ def choose_versions(targets: Iterable[Target], known: Situation, *, frozen: bool
     return Versions(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
 
 
-def _after_failure(target: Target, known: Situation) -> Target:
+def _after_failure(target: Target, known: Context) -> Target:
     """Return the target; a create that failed a moment ago waits for its time."""
     backoff = backoff_of(target.create, known) if target.create else None
     if backoff is None:
@@ -77,7 +77,7 @@ def _after_failure(target: Target, known: Situation) -> Target:
     return replace(target, create=None, hold=trying_again(target.secret.name, "", backoff))
 
 
-def _creations(targets: Iterable[Target], known: Situation) -> tuple[Chain, ...]:
+def _creations(targets: Iterable[Target], known: Context) -> tuple[Chain, ...]:
     """Return the chains that make mirrors.
 
     The state config is made in one chain with the very first ones. Once there are mirrors it is

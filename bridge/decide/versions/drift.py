@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.model.mirror import Mirror
-from bridge.model.swarm_view import SwarmView
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 
 
 def left_by_hand(
-    mirrors: Sequence[Mirror], swarm: SwarmView
-) -> tuple[tuple[Mirror, list[str]], ...]:
+    mirrors: Sequence[SecretVersion], swarm: SwarmView
+) -> tuple[tuple[SecretVersion, list[str]], ...]:
     """Return the versions that services should have, each with the ids of these services.
 
     Args:

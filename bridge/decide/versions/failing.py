@@ -14,13 +14,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bridge.model.mirror import Mirror
-from bridge.model.service import LATELY, UNFINISHED, Service, Task
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import moment
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import LATELY, UNFINISHED, Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 
 
-def fails_after_all(service: Service, mirror: Mirror, swarm: SwarmView, now: float) -> bool:
+def fails_after_all(service: Service, mirror: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether a service whose roll to a version is done fails on it since then."""
     record = mirror.records.get(service.id)
     if record is None or not record.done:
@@ -29,7 +29,7 @@ def fails_after_all(service: Service, mirror: Mirror, swarm: SwarmView, now: flo
 
 
 def _fails_since(
-    since: float, service: Service, mirror: Mirror, swarm: SwarmView, now: float
+    since: float, service: Service, mirror: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service fails on a version, by the tasks that ended after some time."""
     if service.reruns or not service.desired_tasks:
@@ -54,7 +54,9 @@ def _fails(tasks: Iterable[Task], since: float, now: float, *, lacks: bool) -> b
     return lacks and bool(failed) and not any(task.running or task.unplaced for task in tasks)  # 2
 
 
-def is_stuck(mirror: Mirror, former: Iterable[Mirror], swarm: SwarmView, now: float) -> bool:
+def is_stuck(
+    mirror: SecretVersion, former: Iterable[SecretVersion], swarm: SwarmView, now: float
+) -> bool:
     """Return whether nothing but services that fail on a version keeps it from being good.
 
     A service that was deployed with it has no roll that could fail, so all its tasks count. Not

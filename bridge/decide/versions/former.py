@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.versions.lifted import lifted
-from bridge.model.mirror import Mirror
-from bridge.model.wishes import Wish
+from bridge.model.stored.requests import OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
 
 
-def former_of(own: Sequence[Mirror], pending: Wish | None = None) -> Mirror | None:
+def former_of(
+    own: Sequence[SecretVersion], pending: OperatorRequest | None = None
+) -> SecretVersion | None:
     """Return the version before the one in use; None where there is none that may work.
 
     1. What is set aside for all services is neither in use nor a way back, unless a pending command
@@ -27,7 +29,7 @@ def former_of(own: Sequence[Mirror], pending: Wish | None = None) -> Mirror | No
     return next((mirror for mirror in sound if not mirror.asides), next(iter(sound), None))  # 3
 
 
-def instead_of_former(name: str, own: Sequence[Mirror]) -> str:
+def instead_of_former(name: str, own: Sequence[SecretVersion]) -> str:
     """Return what helps where there is no version to go back to."""
     another = "write a corrected value to Vault"
     if any(mirror.identity.source.leased for mirror in own):
@@ -38,12 +40,12 @@ def instead_of_former(name: str, own: Sequence[Mirror]) -> str:
     return another
 
 
-def _lifts(pending: Wish | None, mirror: Mirror) -> bool:
+def _lifts(pending: OperatorRequest | None, mirror: SecretVersion) -> bool:
     wishes = (pending, *pending.then) if pending else ()
     return any("" in lifted(mirror, wish.do) for wish in wishes)
 
 
-def chosen(own: Sequence[Mirror], wish: Wish) -> Mirror | None:
+def chosen(own: Sequence[SecretVersion], wish: OperatorRequest) -> SecretVersion | None:
     """Return the Docker secret that a wish goes back to; None where there is none (any more).
 
     Of a version that was recreated it is the latest copy that is not set aside.

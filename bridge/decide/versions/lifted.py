@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from bridge.model.mirror import Mirror
-from bridge.model.set_aside import FAILURES, By
-from bridge.model.wishes import Do
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.requests import Do
+from bridge.model.stored.secret_version import SecretVersion
 
 _LIFTS = {Do.RETRY: FAILURES, Do.RESUME: frozenset({By.OPERATOR})}
 
 
-def lifted(mirror: Mirror, do: Do) -> frozenset[str]:
+def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
     """Return the places of the marks that a command drops; the empty one is for all services.
 
     1. ``retry`` drops marks of failures, ``resume`` those of operators; other commands none.

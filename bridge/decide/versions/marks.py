@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Annotate, Chain
-from bridge.model.identity import Identity
-from bridge.model.labels import UNUSED, labels_by_service
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
-from bridge.model.service import LATELY, Task
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import LATELY, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import UNUSED, labels_by_service
 
 
 def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]:
@@ -45,8 +45,8 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
 
 
 def _maybe_needed(
-    newest: Mirror, older: list[Mirror], swarm: SwarmView, now: float
-) -> list[Mirror]:
+    newest: SecretVersion, older: list[SecretVersion], swarm: SwarmView, now: float
+) -> list[SecretVersion]:
     """Return the older versions if tasks have failed on the newest one lately (case 4)."""
     failed = any(
         task.failed and now - task.seen < LATELY and _speaks_against(newest, task, swarm)
@@ -56,7 +56,7 @@ def _maybe_needed(
     return older if failed else []
 
 
-def _speaks_against(newest: Mirror, task: Task, swarm: SwarmView) -> bool:
+def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
     """Return whether a version may be why a task failed.
 
     Not one that was good, if the task had another version too that was not, that is set aside, or
@@ -70,8 +70,8 @@ def _speaks_against(newest: Mirror, task: Task, swarm: SwarmView) -> bool:
 
 
 def _with_value_in_use(
-    newest: Mirror, older: Sequence[Mirror], swarm: SwarmView
-) -> Iterator[Mirror]:
+    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[SecretVersion]:
     """Yield the older versions whose value is in use under another name (case 3).
 
     Each with the bytes of another one names that: an earlier one, or where it was adopted, the one
@@ -86,7 +86,9 @@ def _with_value_in_use(
             yield mirror
 
 
-def _needed(newest: Mirror, older: Sequence[Mirror], swarm: SwarmView) -> list[Mirror]:
+def _needed(
+    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView
+) -> list[SecretVersion]:
     """Return the older versions that something has, and those that services may go back to.
 
     A roll that is not over may end with the former version, also to one that others are well on.
@@ -97,7 +99,7 @@ def _needed(newest: Mirror, older: Sequence[Mirror], swarm: SwarmView) -> list[M
     return needed + [mirror for mirror in back if mirror not in needed]
 
 
-def _is_news(mirror: Mirror, in_use: Collection[Identity | None]) -> bool:
+def _is_news(mirror: SecretVersion, in_use: Collection[Identity | None]) -> bool:
     """Return whether it is not noted yet that a version is unused, and its value is not in use.
 
     Also of one that no service was ever well on: whoever leaked its value waits for the note.
@@ -105,7 +107,7 @@ def _is_news(mirror: Mirror, in_use: Collection[Identity | None]) -> bool:
     return not mirror.unused and mirror.identity not in in_use
 
 
-def _unused(mirror: Mirror, now: float) -> Annotate:
+def _unused(mirror: SecretVersion, now: float) -> Annotate:
     put, drop = {UNUSED: timestamp(now)}, frozenset[str]()
     why = "no service or task uses it: you can revoke the values that the newest version replaced"
     if mirror.unused:
@@ -128,7 +130,7 @@ def outlived_marks(target: Target, now: float) -> list[Annotate]:
             mirror,
             reason=Reason.SUPERSEDED,
             why=why,
-            put={aside_label(): SetAside(By.RESTORE, timestamp(now), why).write()},
+            put={aside_label(): Quarantine(By.RESTORE, timestamp(now), why).write()},
         )
         for mirror in target.outlived
     ]

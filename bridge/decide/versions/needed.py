@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from bridge.model.mirror import Mirror
-from bridge.model.swarm_view import SwarmView
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 
 
-def needed_by(own: Collection[Mirror], swarm: SwarmView) -> str:
+def needed_by(own: Collection[SecretVersion], swarm: SwarmView) -> str:
     """Return what needs versions, in words; empty if nothing is known to.
 
     1. A service refers to them.

@@ -9,24 +9,24 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.situation import Situation
 from bridge.decide.versions.adoption import adoption, released
 from bridge.decide.versions.content_change import cannot_resync
 from bridge.decide.versions.drift import left_by_hand
 from bridge.decide.versions.former import chosen
 from bridge.decide.versions.lifted import lifted
 from bridge.decide.versions.target import Target
-from bridge.model.actions import Annotate, Chain, NoteState, RemoveSecret
-from bridge.model.conditions import Hold
-from bridge.model.labels import ASKED, AT_ONCE, BLOCKED, END_ASKED, FAILED, RETIRING, ROLL
-from bridge.model.leased import END_FIRST, END_NOW
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import VAULT_AWAY, Reason
-from bridge.model.set_aside import FAILURES, By, SetAside, aside_label
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.wishes import WISH, Do, Wish
+from bridge.model.stored.leased import END_FIRST, END_NOW
+from bridge.model.stored.marks import FAILURES, By, Quarantine, aside_label
+from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ASKED, AT_ONCE, BLOCKED, END_ASKED, FAILED, RETIRING, ROLL
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Wishes:
     decision: Decision
 
 
-def carry_out_wishes(targets: Iterable[Target], known: Situation) -> Wishes:
+def carry_out_wishes(targets: Iterable[Target], known: Context) -> Wishes:
     """Return what carries the operators' wishes out, and those that were refused."""
     targets = tuple(targets)
     answered = {t.secret.name: chain for t in targets if (chain := _carry_out(t, known))}
@@ -53,7 +53,7 @@ def carry_out_wishes(targets: Iterable[Target], known: Situation) -> Wishes:
     return Wishes(frozenset(answered), decision)
 
 
-def _carry_out(target: Target, known: Situation) -> Chain:
+def _carry_out(target: Target, known: Context) -> Chain:
     """Return what carries a wish out, or refuses it; empty where there is none to answer."""
     name = target.secret.name
     wish = known.swarm.wishes.get(name)
@@ -72,7 +72,9 @@ def _carry_out(target: Target, known: Situation) -> Chain:
     return (*answer, _done(name, wish))
 
 
-def _answer(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, ...] | str | None:
+def _answer(
+    target: Target, wish: OperatorRequest, known: Context
+) -> tuple[Annotate, ...] | str | None:
     """Return what carries a wish out, why it cannot be, or None while it is under way."""
     match wish.do:
         case Do.ROLLBACK:
@@ -91,7 +93,7 @@ def _answer(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, ...
             return f"{target.secret.name} is in the configuration: take it out there first"
 
 
-def let_go(known: Situation) -> list[Chain]:
+def let_go(known: Context) -> list[Chain]:
     """Return what carries out wishes for names that the configuration does not have.
 
     To adopt waits for the configuration: it is asked for before the bridge reads the new entry.
@@ -108,7 +110,7 @@ def let_go(known: Situation) -> list[Chain]:
 
 
 def _forget(
-    name: str, mirrors: Sequence[Mirror], known: Situation
+    name: str, mirrors: Sequence[SecretVersion], known: Context
 ) -> tuple[RemoveSecret | Annotate, ...]:
     """Return the removals of a secret that the configuration no longer has, on a wish.
 
@@ -156,7 +158,7 @@ def _refusal(name: str, swarm: SwarmView) -> Hold | None:
     )
 
 
-def _rollback(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, ...] | str:
+def _rollback(target: Target, wish: OperatorRequest, known: Context) -> tuple[Annotate, ...] | str:
     to = chosen(target.mirrors, wish)
     if to is None:
         return f"version {wish.to} is not mirrored (any more)"
@@ -185,7 +187,7 @@ def _rollback(target: Target, wish: Wish, known: Situation) -> tuple[Annotate, .
 _PASSING = VAULT_AWAY | {Reason.TRYING_AGAIN, Reason.DATABASE_UNREACHABLE}
 
 
-def _resync(target: Target, wish: Wish) -> tuple[Annotate, ...] | str | None:
+def _resync(target: Target, wish: OperatorRequest) -> tuple[Annotate, ...] | str | None:
     """Return why the current version is not recreated; None while that is under way or unknown."""
     never, shape = cannot_resync(target.secret), target.secret.content.shape
     if never:
@@ -221,7 +223,7 @@ def _remade(target: Target, shape: str) -> tuple[Annotate, ...] | str | None:
     )
 
 
-def _rotate(target: Target, wish: Wish) -> tuple[Annotate, ...] | str | None:
+def _rotate(target: Target, wish: OperatorRequest) -> tuple[Annotate, ...] | str | None:
     """Return the notes on how former generations end; None until the new one is there.
 
     They are for all that were there when it was asked for: nobody can tell which one leaked, and in
@@ -238,7 +240,7 @@ def _rotate(target: Target, wish: Wish) -> tuple[Annotate, ...] | str | None:
     return notes if notes or newest.identity.version > to else None
 
 
-def _ends_early(mirror: Mirror, wish: Wish) -> Annotate | None:
+def _ends_early(mirror: SecretVersion, wish: OperatorRequest) -> Annotate | None:
     """Return the note that a generation ends without grace; None where it ends as others do."""
     how = END_FIRST if wish.first else END_NOW if wish.at_once else ""
     leased = mirror.leased
@@ -254,14 +256,14 @@ def _ends_early(mirror: Mirror, wish: Wish) -> Annotate | None:
     return Annotate.on(mirror, reason=Reason.RETIRING, why=why, put=put)
 
 
-def _is_said(mirror: Mirror, why: str, wish: Wish) -> bool:
+def _is_said(mirror: SecretVersion, why: str, wish: OperatorRequest) -> bool:
     """Return whether an operator has set a version aside, and a wish has no other reason."""
     mark = mirror.asides.get("")
     return mark is not None and mark.by == By.OPERATOR and (not wish.why or mark.why == why)
 
 
-def _mark(mirror: Mirror, why: str, wish: Wish, now: float) -> Annotate:
-    mark = SetAside(By.OPERATOR, timestamp(now), why)
+def _mark(mirror: SecretVersion, why: str, wish: OperatorRequest, now: float) -> Annotate:
+    mark = Quarantine(By.OPERATOR, timestamp(now), why)
     return Annotate.on(
         mirror,
         reason=Reason.SET_ASIDE,
@@ -270,18 +272,20 @@ def _mark(mirror: Mirror, why: str, wish: Wish, now: float) -> Annotate:
     )
 
 
-def _failed(mirror: Mirror, places: Collection[str], wish: Wish) -> dict[str, str]:
+def _failed(
+    mirror: SecretVersion, places: Collection[str], wish: OperatorRequest
+) -> dict[str, str]:
     """Return the label that a service failed on a version, where marks of that go: it may again."""
     marks = (mirror.asides.get(place) for place in places)
     return {FAILED: wish.at} if any(mark and mark.by in FAILURES for mark in marks) else {}
 
 
-def _drop_marks(target: Target, why: str, wish: Wish) -> tuple[Annotate, ...]:
+def _drop_marks(target: Target, why: str, wish: OperatorRequest) -> tuple[Annotate, ...]:
     found = ((mirror, lifted(mirror, wish.do)) for mirror in target.mirrors)
     return tuple(_cleared(mirror, places, why, wish) for mirror, places in found if places)
 
 
-def _retry(target: Target, wish: Wish, swarm: SwarmView) -> tuple[Annotate, ...]:
+def _retry(target: Target, wish: OperatorRequest, swarm: SwarmView) -> tuple[Annotate, ...]:
     """Return the notes that let what failed be tried again, and what was blocked go on at once.
 
     So does a service that somebody moved away: without its record it is as if never rolled.
@@ -311,7 +315,9 @@ def _retry(target: Target, wish: Wish, swarm: SwarmView) -> tuple[Annotate, ...]
     return (*_drop_marks(target, why, wish), *at_once, *moved)
 
 
-def _cleared(mirror: Mirror, places: frozenset[str], why: str, wish: Wish) -> Annotate:
+def _cleared(
+    mirror: SecretVersion, places: frozenset[str], why: str, wish: OperatorRequest
+) -> Annotate:
     """Return the note that drops marks, and the record of a roll that was rolled back by hand.
 
     Else the same traces would be read again as his word.
@@ -327,7 +333,7 @@ def _cleared(mirror: Mirror, places: frozenset[str], why: str, wish: Wish) -> An
     )
 
 
-def _done(name: str, wish: Wish) -> NoteState:
+def _done(name: str, wish: OperatorRequest) -> NoteState:
     label, then = f"{WISH}{name}", wish.next
     put = {label: then.write()} if then else {}
     return NoteState(name, put, {label: wish.written}, Reason.WISHED, f"{wish.do} is carried out")

@@ -11,13 +11,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bridge.decide.versions.target import Target
-from bridge.model.conditions import Hold
-from bridge.model.identity import Identity
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.spans import duration_text
-from bridge.model.timestamps import instant, timestamp
-from bridge.model.world import World
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import duration_text, instant, timestamp
+from bridge.model.versions.identity import Identity
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +58,7 @@ def _remedy(target: Target, used: Identity) -> str:
     return "write a new version in Vault"
 
 
-def oldest_running(mirrors: Iterable[Mirror], world: World) -> Identity | None:
+def oldest_running(mirrors: Iterable[SecretVersion], world: World) -> Identity | None:
     """Return the oldest version that a live task has; None where no task runs with any.
 
     The engine lists new tasks before they are started: a service that gets its first version still
@@ -70,7 +69,7 @@ def oldest_running(mirrors: Iterable[Mirror], world: World) -> Identity | None:
     return _oldest_live(mirrors, world) if runs else None
 
 
-def _oldest_live(mirrors: Iterable[Mirror], world: World) -> Identity | None:
+def _oldest_live(mirrors: Iterable[SecretVersion], world: World) -> Identity | None:
     live = (mirror.identity for mirror in mirrors if mirror.id in world.swarm.live_ids)
     return min(live, default=None)
 

@@ -9,14 +9,14 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge.decide.versions.lifted import lifted
-from bridge.model.mirror import Mirror
-from bridge.model.wishes import Do, Wish
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
 
 _LIFTING = frozenset({Do.RETRY, Do.RESUME})
 _STAYS = _LIFTING | {Do.ROTATE, Do.RESYNC}
 
 
-def joined(wish: Wish, pending: Wish | None) -> Wish:
+def joined(wish: OperatorRequest, pending: OperatorRequest | None) -> OperatorRequest:
     """Return what to write in place of a pending wish.
 
     1. ``retry`` and ``resume`` only let versions be used again. So they cancel neither each other
@@ -34,21 +34,21 @@ def joined(wish: Wish, pending: Wish | None) -> Wish:
     return wish  # 3
 
 
-def cancelled(wish: Wish, pending: Wish | None) -> tuple[Do, ...]:
+def cancelled(wish: OperatorRequest, pending: OperatorRequest | None) -> tuple[Do, ...]:
     """Return the pending commands that are not carried out any more because of a later one."""
     written = joined(wish, pending)
     kept = {written.do, *(w.do for w in written.then)}
     return tuple(w.do for w in _queue(pending) if w.do not in kept)
 
 
-def is_rolled_back(own: Iterable[Mirror], pending: Wish | None) -> bool:
+def is_rolled_back(own: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
     """Return whether an operator has set a version aside, or a rollback is to do so."""
     return any(lifted(m, Do.RESUME) for m in own) or (
         pending is not None and pending.do == Do.ROLLBACK
     )
 
 
-def _queue(pending: Wish | None) -> tuple[Wish, ...]:
+def _queue(pending: OperatorRequest | None) -> tuple[OperatorRequest, ...]:
     if pending is None or pending.refused:
         return ()
     return pending.alone, *pending.then

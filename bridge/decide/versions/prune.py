@@ -10,15 +10,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.target import Target
-from bridge.model.actions import RemoveSecret
-from bridge.model.desired import Retain
-from bridge.model.mirror import Mirror
+from bridge.model.configuration.desired import Retain
+from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
-from bridge.model.source import Source
-from bridge.model.swarm_view import SwarmView
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.source import Source
 
 
-def last_usable(own: Iterable[Mirror], source: Source) -> frozenset[str]:
+def last_usable(own: Iterable[SecretVersion], source: Source) -> frozenset[str]:
     """Return the ids of the versions of a secret that services may go back to: they always stay.
 
     1. The newest one that is not set aside for all services.
@@ -81,14 +81,14 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     return Pruning(tuple(removals), tuple(wake))
 
 
-def _unneeded(own: Iterable[Mirror], swarm: SwarmView) -> list[Mirror]:
+def _unneeded(own: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
     """Return the versions that may go once nothing needs them, in their order (I1)."""
     needed = swarm.needed_ids
     own = (m for m in own if not m.identity.by_hand)
     return [m for m in own if m.id not in needed and not _has_live_lease(m)]
 
 
-def _has_live_lease(mirror: Mirror) -> bool:
+def _has_live_lease(mirror: SecretVersion) -> bool:
     """Return whether a Docker secret's labels are all that is known of a lease."""
     leased = mirror.leased
     return leased is not None and bool(leased.lease) and not leased.ended
@@ -107,7 +107,7 @@ def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
     return any(mirror.open_record(service) for mirror in rolled for service in mirror.records)
 
 
-def _retained(own: Sequence[Mirror], target: Target, retain: Retain) -> frozenset[str]:
+def _retained(own: Sequence[SecretVersion], target: Target, retain: Retain) -> frozenset[str]:
     """Return the ids of the versions that stay by ``retain.versions``.
 
     1. That many of the newest ones.
@@ -122,7 +122,7 @@ def _retained(own: Sequence[Mirror], target: Target, retain: Retain) -> frozense
     return frozenset(mirror.id for mirror in kept)
 
 
-def _newest(mirrors: Sequence[Mirror], count: int) -> Sequence[Mirror]:
+def _newest(mirrors: Sequence[SecretVersion], count: int) -> Sequence[SecretVersion]:
     """Return the mirrors of the newest versions; copies of one version count as one."""
     if len(mirrors) <= count:
         return mirrors
@@ -130,7 +130,7 @@ def _newest(mirrors: Sequence[Mirror], count: int) -> Sequence[Mirror]:
     return [mirror for mirror in mirrors if mirror.identity in versions]
 
 
-def _removal(target: Target, mirror: Mirror, why: str) -> RemoveSecret:
+def _removal(target: Target, mirror: SecretVersion, why: str) -> RemoveSecret:
     secret = target.secret
     return RemoveSecret(
         secret=secret.name,

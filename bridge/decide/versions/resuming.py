@@ -9,9 +9,9 @@ from itertools import chain
 from bridge.decide.versions.cautions import cautions, what_stays
 from bridge.decide.versions.lifted import lifted
 from bridge.decide.versions.pending import is_rolled_back
-from bridge.model.mirror import Mirror
-from bridge.model.swarm_view import SwarmView
-from bridge.model.wishes import Do, Wish, pause_of
+from bridge.model.stored.requests import Do, OperatorRequest, pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class Resumption:
 
 
 def resumption(
-    name: str, wish: Wish, own: Mapping[str, Sequence[Mirror]], swarm: SwarmView
+    name: str, wish: OperatorRequest, own: Mapping[str, Sequence[SecretVersion]], swarm: SwarmView
 ) -> Resumption:
     """Return what ``resume`` ends.
 
@@ -61,7 +61,7 @@ def resumption(
     return Resumption((f"{name} is neither paused nor rolled back.", *stays))
 
 
-def _set_aside(own: Iterable[Mirror]) -> str:
+def _set_aside(own: Iterable[SecretVersion]) -> str:
     """Return the names of the Docker secrets that ``resume`` may release."""
     return ", ".join(mirror.docker_name for mirror in own if lifted(mirror, Do.RESUME))
 

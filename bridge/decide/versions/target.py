@@ -11,24 +11,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import dropwhile, takewhile
 
-from bridge.model.actions import CreateSecret, MintGeneration
-from bridge.model.conditions import Hold
-from bridge.model.desired import DesiredSecret
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import Identity
-from bridge.model.labels import REMADE, SHAPE, labels_of
-from bridge.model.memory import Memory
-from bridge.model.mirror import Mirror
-from bridge.model.names import names_of
-from bridge.model.near import nearest
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.actions import CreateSecret, MintGeneration
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import FAILURES, By
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import instant, timestamp
-from bridge.model.vault_view import Unreadable, version_of
-from bridge.model.verdicts import Verdict
-from bridge.model.wishes import Do, asked_for
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.requests import Do, asked_for
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.suggestions import nearest
+from bridge.model.text.times import instant, timestamp
+from bridge.model.vault.view import Unreadable, version_of
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import REMADE, SHAPE, labels_of
+from bridge.model.versions.names import names_of
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -56,12 +56,12 @@ class Target:
     """
 
     secret: DesiredSecret
-    mirrors: tuple[Mirror, ...]
-    others: tuple[Mirror, ...]
+    mirrors: tuple[SecretVersion, ...]
+    others: tuple[SecretVersion, ...]
     vault_version: int | None = None
     current: Identity | None = None
     destroyed: frozenset[str] = frozenset()
-    outlived: tuple[Mirror, ...] = ()
+    outlived: tuple[SecretVersion, ...] = ()
     ended: frozenset[str] = frozenset()
     unproven: Mapping[str, Hold] = field(default_factory=dict)
     urgent: Mapping[str, str] = field(default_factory=dict)
@@ -71,12 +71,12 @@ class Target:
     not_remade: Hold | None = None
 
     @property
-    def own(self) -> tuple[Mirror, ...]:
+    def own(self) -> tuple[SecretVersion, ...]:
         """All its mirrored versions, those from elsewhere last."""
         return (*self.mirrors, *self.others)
 
     @property
-    def usable(self) -> Mirror | None:
+    def usable(self) -> SecretVersion | None:
         """The newest mirrored version that is not set aside for all services; None if none is."""
         for mirror in self.mirrors:
             if "" not in mirror.asides and mirror.id not in self.ended:
@@ -84,19 +84,19 @@ class Target:
         return None
 
     @property
-    def rolled_back(self) -> tuple[Mirror, ...]:
+    def rolled_back(self) -> tuple[SecretVersion, ...]:
         """The versions that an operator's latest rollback set aside for all, newest first."""
         return tuple(takewhile(_is_rolled_back, self._from_rollback()))
 
     @property
-    def chosen(self) -> Mirror | None:
+    def chosen(self) -> SecretVersion | None:
         """The version that an operator's latest rollback led to; None if there is none."""
         return next(dropwhile(_is_rolled_back, self._from_rollback()), None)
 
-    def _from_rollback(self) -> Iterator[Mirror]:
+    def _from_rollback(self) -> Iterator[SecretVersion]:
         return dropwhile(lambda mirror: not _is_rolled_back(mirror), self.mirrors)
 
-    def for_service(self, service_id: str) -> Mirror | None:
+    def for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest mirrored version that a service may be moved to; None if none is.
 
         1. Where it has failed on what an operator rolled back to, it may have again what it had
@@ -119,7 +119,7 @@ class Target:
             last = last or mirror
         return last
 
-    def before_rollback(self, service_id: str) -> Mirror | None:
+    def before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version on which a service was well until an operator's latest rollback."""
         for mirror in self.rolled_back:
             usable = mirror.id not in self.ended and service_id not in mirror.asides
@@ -127,7 +127,7 @@ class Target:
                 return mirror
         return None
 
-    def suspect_for(self, service_id: str) -> Mirror | None:
+    def suspect_for(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that has yet to be tried alone on a service.
 
         Also one whose trial was written down and never begun.
@@ -139,12 +139,12 @@ class Target:
         return newest if not mark.tried or newest.open_record(service_id) else None
 
 
-def _is_rolled_back(mirror: Mirror) -> bool:
+def _is_rolled_back(mirror: SecretVersion) -> bool:
     everywhere = mirror.asides.get("")
     return everywhere is not None and everywhere.by == By.OPERATOR
 
 
-def _has_failed(mirror: Mirror, service_id: str) -> bool:
+def _has_failed(mirror: SecretVersion, service_id: str) -> bool:
     mark = mirror.aside_for(service_id)
     return mark is not None and mark.by in FAILURES
 
@@ -153,8 +153,8 @@ def find_target(
     secret: DesiredSecret, instance: str, world: World, memory: Memory, now: float
 ) -> Target:
     """Return the version that a secret should have, and what must be made for it."""
-    mirrors: list[Mirror] = []
-    others: list[Mirror] = []
+    mirrors: list[SecretVersion] = []
+    others: list[SecretVersion] = []
     for mirror in world.swarm.mirrors_of(instance, secret.name):
         here = mirror.identity.source == secret.source and not mirror.outlived
         (mirrors if here else others).append(mirror)
@@ -219,7 +219,7 @@ def _with_current(
 
 
 def _adoption_first(
-    secret: DesiredSecret, known: Sequence[Mirror], swarm: SwarmView
+    secret: DesiredSecret, known: Sequence[SecretVersion], swarm: SwarmView
 ) -> CreateSecret | Hold | None:
     """Return the hold of a version that may be one of the Docker secrets to be adopted."""
     wish = swarm.wishes.get(secret.name)
@@ -229,7 +229,9 @@ def _adoption_first(
     return replace(_hold(secret, Reason.LOOKING_AGAIN, message), waits=True)
 
 
-def _came_after(current: Identity, known: tuple[Mirror, ...], later: tuple[Mirror, ...]) -> bool:
+def _came_after(
+    current: Identity, known: tuple[SecretVersion, ...], later: tuple[SecretVersion, ...]
+) -> bool:
     """Return whether Vault's current version was written after mirrored ones of higher numbers.
 
     1. It was: Vault was restored from a snapshot and written to since.
@@ -252,7 +254,9 @@ def missing_service(name: str, secret: DesiredSecret, swarm: SwarmView, instance
     return f"there is no service {name} in the swarm{hint}"
 
 
-def _is_to_be_remade(secret: DesiredSecret, known: Sequence[Mirror], swarm: SwarmView) -> bool:
+def _is_to_be_remade(
+    secret: DesiredSecret, known: Sequence[SecretVersion], swarm: SwarmView
+) -> bool:
     """Return whether an operator wants a version recreated, and it has another content so far.
 
     A copy that was made with this content and failed is not made once more.
@@ -270,7 +274,7 @@ def _is_to_be_remade(secret: DesiredSecret, known: Sequence[Mirror], swarm: Swar
 def _creation(
     target: Target,
     current: Identity,
-    known: Sequence[Mirror],
+    known: Sequence[SecretVersion],
     instance: str,
     swarm: SwarmView,
     memory: Memory,
@@ -288,7 +292,7 @@ def _creation(
     remade = known[0].remade + 1 if known else 0
     labels = {**labels_of(instance, secret.name, current), SHAPE: secret.content.shape}
     reason, why = Reason.NEW_VERSION, f"version {current.version} of {secret.source} is new"
-    former: Mirror | None = None
+    former: SecretVersion | None = None
     if known:
         labels |= {REMADE: str(remade), **asked_for(swarm.wishes.get(secret.name), Do.RESYNC)}
         reason = Reason.CONTENT_CHANGED
@@ -327,7 +331,9 @@ def _creation(
     return _hold(secret, Reason.NOT_OWNED, message)
 
 
-def _with_same_driver(mirror: Mirror, target: Target, swarm: SwarmView) -> Mirror | None:
+def _with_same_driver(
+    mirror: SecretVersion, target: Target, swarm: SwarmView
+) -> SecretVersion | None:
     """Return a mirror that can be used instead of a new one if its bytes turn out to be the same.
 
     None where it has another template driver: then the engine makes another file of them.

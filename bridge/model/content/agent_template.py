@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from bridge.model.misread import reaching
+from bridge.model.content.misread import reaching
 
 _CALL = re.compile(r"(?:\{\{-?|\bwith|\brange|:=|\()\s*(?:secrets?|pkiCert)\s+[\"`($]")
 _PATH = re.compile(r"\bsecret\s+[\"`]/?([\w.-]+)/(data/|creds/|static-creds/)?([\w./-]+)[\"`?]")

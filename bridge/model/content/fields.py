@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.model.desired import Decode
-from bridge.model.near import respelt
+from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
+from bridge.model.text.suggestions import respelt
 
 
 def text_of(fields: Mapping[str, Any], name: str) -> str:

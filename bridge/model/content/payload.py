@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Any, NoReturn, assert_never
 
 from bridge.errors import ContentRefused
+from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.content.dotenv import dotenv
 from bridge.model.content.fields import from_base64, text_of
-from bridge.model.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.reasons import Reason
 
 MAX_BYTES = 511_999

@@ -17,14 +17,14 @@ import jinja2.defaults
 import jinja2.meta
 
 from bridge.errors import ContentRefused
+from bridge.model.configuration.desired import Decode
 from bridge.model.content.agent_template import agent_advice
 from bridge.model.content.costs import OverBudget
 from bridge.model.content.fields import from_base64
+from bridge.model.content.misread import FIELDS, misread, reaching, unreached
 from bridge.model.content.sandbox import Sandbox, render
-from bridge.model.desired import Decode
-from bridge.model.misread import FIELDS, misread, reaching, unreached
-from bridge.model.near import respelt
 from bridge.model.reasons import Reason
+from bridge.model.text.suggestions import respelt
 
 MAX_LENGTH = 512_000
 MAX_TOKENS = 20_000

@@ -10,18 +10,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from bridge.model.settings import Settings
-from bridge.model.source import Source
-from bridge.sources.database.source import DatabaseRole
-from bridge.sources.folder import Unit
-from bridge.sources.static.source import StaticRoles
-from bridge.vault_schedule import (
+from bridge.model.configuration.settings import Settings
+from bridge.model.versions.source import Source
+from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
     list_pause,
     watch_period,
     with_lists,
 )
+from bridge.sources.database.source import DatabaseRole
+from bridge.sources.folder import Unit
+from bridge.sources.static.source import StaticRoles
 
 QUIET_RPS = 2.0
 

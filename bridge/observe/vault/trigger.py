@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.errors import NOT_UNDERSTOOD, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import Trigger
 from bridge.model.reasons import Reason
-from bridge.model.settings import Trigger
-from bridge.model.source import Prefix, Source
+from bridge.model.versions.source import Prefix, Source
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 

@@ -7,14 +7,14 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from bridge.cancellation import Cancellation
-from bridge.clock import boot_clock
 from bridge.config import Configuration
-from bridge.logs import where
-from bridge.model.cycle_report import CycleReport
-from bridge.model.events import Event
-from bridge.model.leadership import TTL
-from bridge.model.settings import StatusSettings
+from bridge.model.configuration.settings import StatusSettings
+from bridge.model.cycle.leadership import TTL
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reporting.events import Event
+from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.logs import where
 from bridge.servers.vault import Vault
 
 TICK = 0.5

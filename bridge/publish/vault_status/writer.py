@@ -13,17 +13,15 @@ from dataclasses import asdict, dataclass, replace
 from math import inf
 from typing import Any, Generic, TypeVar
 
-from bridge.clock import boot_clock
 from bridge.config import Configuration
 from bridge.errors import LoginRefused, VaultError, VaultUnreachable
-from bridge.model.events import Event
-from bridge.model.labels import PREFIX
-from bridge.model.plan import Plan
-from bridge.model.settings import StatusSettings
-from bridge.model.source import Source
-from bridge.model.vault_view import KvDocument, VaultView
-from bridge.model.world import World
-from bridge.processes import this_host
+from bridge.model.configuration.settings import StatusSettings
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reporting.events import Event
+from bridge.model.vault.view import KvDocument, VaultView
+from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.source import Source
 from bridge.report.vault_status.documents import (
     ALL,
     HEARTBEAT,
@@ -35,6 +33,8 @@ from bridge.report.vault_status.documents import (
     parse,
 )
 from bridge.report.vault_status.projection import Projection, project
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.processes import this_host
 from bridge.servers.vault.documents import Documents, Stored, WrittenMeanwhile
 from bridge.servers.vault.session import Session
 

@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge import __version__
-from bridge.report.answers import Known
-from bridge.report.page.page_query import matching
-from bridge.report.page.page_rows import Scene, details_of, row_of
-from bridge.report.page.page_top import banners, causes, facts, headline
-from bridge.report.page.page_view import Cause, PageView, Query, Row, Section, Standing
+from bridge.report.http.answers import Known
+from bridge.report.page.query import matching
+from bridge.report.page.rows import Scene, details_of, row_of
+from bridge.report.page.summary import banners, causes, facts, headline
+from bridge.report.page.view import Cause, PageView, Query, Row, Section, Standing
 
 ALL_DETAILS = 40
 """Most rows for which the page contains all details. With more, it has only the requested ones."""

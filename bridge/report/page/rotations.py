@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
-from bridge.model.identity import Identity
-from bridge.model.mirror import Mirror
-from bridge.model.source import Source
-from bridge.model.timestamps import known_moment, moment
-from bridge.model.vault_view import KvDocument, writer_of
-from bridge.report.page.page_view import Rotation, Span
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import known_moment, moment
+from bridge.model.vault.view import KvDocument, writer_of
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Source
+from bridge.report.page.view import Rotation, Span
 
 MOST = 6
 """Most rotations that are shown of one secret."""
 
 
-def rotations_of(mirrors: Sequence[Mirror], paths: Mapping[Source, object]) -> tuple[Rotation, ...]:
+def rotations_of(
+    mirrors: Sequence[SecretVersion], paths: Mapping[Source, object]
+) -> tuple[Rotation, ...]:
     """Return the last rotations, newest first.
 
     Args:
@@ -40,7 +42,7 @@ def _written_by(version: Identity, paths: Mapping[Source, object]) -> str:
     return writer_of(dict(found.created_by))
 
 
-def _rotation(mirror: Mirror, both: Span | None, by: str) -> Rotation:
+def _rotation(mirror: SecretVersion, both: Span | None, by: str) -> Rotation:
     begun = _begun(mirror)
     return Rotation(
         version=mirror.identity.version,
@@ -56,13 +58,13 @@ def _rotation(mirror: Mirror, both: Span | None, by: str) -> Rotation:
     )
 
 
-def _begun(mirror: Mirror) -> float | None:
+def _begun(mirror: SecretVersion) -> float | None:
     """Return when the first service was rolled to a version, as far as records exist."""
     times = [at for record in mirror.records.values() if (at := known_moment(record.at))]
     return min(times, default=None)
 
 
-def _ended(mirror: Mirror) -> float | None:
+def _ended(mirror: SecretVersion) -> float | None:
     """Return when a version's credential ended, or else when nothing used it any more.
 
     A credential counts as valid until its lease was seen to have ended, even if nothing uses it.
@@ -72,7 +74,7 @@ def _ended(mirror: Mirror) -> float | None:
     return known_moment(mirror.unused)
 
 
-def _both(older: Mirror, newer: Mirror) -> Span | None:
+def _both(older: SecretVersion, newer: SecretVersion) -> Span | None:
     """Return when both of two versions were valid; without a lease, when both were in use.
 
     1. Leased credentials are both valid from the time when Vault created the newer one until the
@@ -93,7 +95,7 @@ def _both(older: Mirror, newer: Mirror) -> Span | None:
     return Span(since, until)
 
 
-def _set_aside(mirror: Mirror) -> float | None:
+def _set_aside(mirror: SecretVersion) -> float | None:
     """Return when a version was set aside, so that services left it again."""
     times = [at for mark in mirror.asides.values() if (at := known_moment(mark.at))]
     return max(times, default=None)

@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise
 from math import log1p
 
-from bridge.report.page.page_view import Band, Lane, Rotation, Segment, Span, Tick, Timeline
-from bridge.report.page.page_words import ago, span
+from bridge.report.page.times import ago, span
+from bridge.report.page.view import Band, Lane, Rotation, Segment, Span, Tick, Timeline
 
 WIDTH = 460.0
 _LEFT = 38.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 
 
 def link_to(address: str, source: Source) -> str:

@@ -11,8 +11,8 @@ import re
 from collections.abc import Iterator
 
 from bridge.errors import BridgeError, Exit
-from bridge.model.desired import Desired
-from bridge.model.swarm_view import SwarmView
+from bridge.model.configuration.desired import Desired
+from bridge.model.swarm.view import SwarmView
 from bridge.report.setup.stack_file import Stack
 
 _VERSION = re.compile(r"_v\d+(_[a-z2-7]{4})?\Z")

@@ -7,20 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.model.conditions import Condition, ServiceCondition
-from bridge.model.mirror import Mirror
+from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
-from bridge.model.swarm_view import SwarmView
-from bridge.model.wishes import Do
+from bridge.model.stored.requests import Do
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
 from bridge.report.vault_status.documents import Former
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
 
 
 def complete_version(
-    condition: Condition, mirrors: Sequence[Mirror], swarm: SwarmView
-) -> Mirror | None:
+    condition: Condition, mirrors: Sequence[SecretVersion], swarm: SwarmView
+) -> SecretVersion | None:
     """Return the version that every service of a secret has baked on and is healthy on.
 
     Args:
@@ -33,13 +33,13 @@ def complete_version(
     return used[0] if all(_runs(each, used[0], swarm) for each in condition.services) else None
 
 
-def _is_in_doubt(condition: Condition, mirror: Mirror, swarm: SwarmView) -> bool:
+def _is_in_doubt(condition: Condition, mirror: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
     return rollback or swarm.blind or bool(mirror.asides) or condition.reason in _MAY_BE_INVALID
 
 
-def _runs(condition: ServiceCondition, mirror: Mirror, swarm: SwarmView) -> bool:
+def _runs(condition: ServiceCondition, mirror: SecretVersion, swarm: SwarmView) -> bool:
     service = swarm.service_by_name.get(condition.name)
     if service is None or mirror.id not in service.secret_ids or mirror.open_record(service.id):
         return False
@@ -48,7 +48,7 @@ def _runs(condition: ServiceCondition, mirror: Mirror, swarm: SwarmView) -> bool
     return _tasks_have(service, mirror, swarm)
 
 
-def _tasks_have(service: Service, mirror: Mirror, swarm: SwarmView) -> bool:
+def _tasks_have(service: Service, mirror: SecretVersion, swarm: SwarmView) -> bool:
     tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if t.live and not t.ghost]
     if any(mirror.id not in task.secret_ids for task in tasks):
         return False  # such as a task with the hand-made secret from before the bridge
@@ -56,7 +56,9 @@ def _tasks_have(service: Service, mirror: Mirror, swarm: SwarmView) -> bool:
     return not needed or (bool(mirror.good) and sum(task.running for task in tasks) >= needed)
 
 
-def former_value(complete: Mirror | None, mirrors: Sequence[Mirror], swarm: SwarmView) -> Former:
+def former_value(
+    complete: SecretVersion | None, mirrors: Sequence[SecretVersion], swarm: SwarmView
+) -> Former:
     """Return what became of the value that services had before the complete version."""
     if complete is None:
         return "in use"
@@ -65,7 +67,9 @@ def former_value(complete: Mirror | None, mirrors: Sequence[Mirror], swarm: Swar
     return _replaced_value(complete, mirrors, swarm)
 
 
-def _replaced_value(complete: Mirror, mirrors: Sequence[Mirror], swarm: SwarmView) -> Former:
+def _replaced_value(
+    complete: SecretVersion, mirrors: Sequence[SecretVersion], swarm: SwarmView
+) -> Former:
     others = [mirror for mirror in mirrors if mirror.identity != complete.identity]
     same = _same_bytes(complete, mirrors)
     # After `vault kv rollback` the preceding version is the bad one, which was never good.
@@ -77,7 +81,7 @@ def _replaced_value(complete: Mirror, mirrors: Sequence[Mirror], swarm: SwarmVie
     return "unused" if others else "none"
 
 
-def _same_bytes(complete: Mirror, mirrors: Sequence[Mirror]) -> set[str]:
+def _same_bytes(complete: SecretVersion, mirrors: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the Docker secrets with the same content; each names an earlier one."""
     same = {complete.id}
     for mirror in mirrors:
@@ -86,7 +90,7 @@ def _same_bytes(complete: Mirror, mirrors: Sequence[Mirror]) -> set[str]:
     return same
 
 
-def _is_retired(mirror: Mirror, complete: Mirror, swarm: SwarmView) -> bool:
+def _is_retired(mirror: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
     if mirror.leased:
         return bool(mirror.leased.ended)
     if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:

@@ -8,16 +8,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.resolve import resolve
-from bridge.model.actions import CreateSecret, MintGeneration
-from bridge.model.conditions import Condition, ServiceCondition
-from bridge.model.desired import Desired, DesiredSecret
-from bridge.model.mirror import Mirror
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.cycle.actions import CreateSecret, MintGeneration
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.set_aside import By
-from bridge.model.source import Source
-from bridge.model.vault_view import NOT_YET, KvDocument, Unreadable, VaultView
-from bridge.model.world import World
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
+from bridge.model.versions.source import Source
 from bridge.report.vault_status import wording
 from bridge.report.vault_status.completion import complete_version, former_value
 from bridge.report.vault_status.documents import (
@@ -113,7 +113,7 @@ class _Secret:
 
     condition: Condition
     desired: DesiredSecret | None
-    mirrors: Sequence[Mirror]
+    mirrors: Sequence[SecretVersion]
     world: World
     cause: Reason | None
 
@@ -220,7 +220,7 @@ class _Secret:
         )
 
 
-def _failed_on(mirror: Mirror) -> list[str]:
+def _failed_on(mirror: SecretVersion) -> list[str]:
     """Return the ids of the services that a version failed on; an empty id stands for all."""
     return [service for service, mark in mirror.asides.items() if mark.by == By.FAILURE]
 
@@ -232,7 +232,7 @@ def _current(source: Source, vault: VaultView) -> Version | None:
     return Version(document.current, document.versions[document.current].created)
 
 
-def _version(mirror: Mirror) -> Version:
+def _version(mirror: SecretVersion) -> Version:
     return Version(mirror.identity.version, mirror.identity.created)
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from bridge.model.desired import Desired
-from bridge.model.rule import Rule
-from bridge.model.settings import VaultSettings
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.vault.policy_rule import Rule
 from bridge.sources.kv.source import KvPath
 
 

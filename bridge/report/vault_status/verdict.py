@@ -12,10 +12,9 @@ from enum import StrEnum
 
 from bridge import encode
 from bridge.errors import Exit
-from bridge.model.desired import Content, Format, Tree
+from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
-from bridge.model.spans import largest_unit
-from bridge.model.timestamps import moment
+from bridge.model.text.times import largest_unit, moment
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,

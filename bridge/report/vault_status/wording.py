@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge import encode
-from bridge.model.conditions import Condition
-from bridge.model.desired import DesiredSecret
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 from bridge.report.remedies import remedy_of
-from bridge.report.rows import few
+from bridge.report.terminal.rows import few
 from bridge.report.vault_status.documents import SecretStatus
 
 _FORMER = {

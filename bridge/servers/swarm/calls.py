@@ -10,7 +10,6 @@ import base64
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, cast
 
-from bridge.cancellation import Cancellation
 from bridge.errors import (
     AnswerLost,
     Cancelled,
@@ -19,10 +18,11 @@ from bridge.errors import (
     SwarmRefused,
     SwarmUnreachable,
 )
-from bridge.model import engine_rights as rights
+from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
-from bridge.model.engine_rights import Right
-from bridge.model.settings import DockerSettings
+from bridge.model.swarm import engine_rights as rights
+from bridge.model.swarm.engine_rights import Right
+from bridge.runtime.cancellation import Cancellation
 from bridge.servers.swarm.connection import Connection
 
 Json = dict[str, Any]

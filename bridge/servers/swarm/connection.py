@@ -23,7 +23,6 @@ import requests
 from docker.errors import DockerException
 
 from bridge import LEAST_ENGINE_API
-from bridge.clock import boot_clock
 from bridge.errors import (
     AnswerLost,
     NameTaken,
@@ -34,11 +33,12 @@ from bridge.errors import (
     SwarmRefused,
     SwarmUnreachable,
 )
-from bridge.model.engine_rights import VERSION, Right
-from bridge.model.settings import DockerSettings, SshAddress
+from bridge.model.configuration.settings import DockerSettings, SshAddress
+from bridge.model.swarm.engine_rights import VERSION, Right
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.counters import ENGINE, Ending
 from bridge.servers.swarm.ssh import SshAdapter, SshFailed
 from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
-from bridge.tally import ENGINE, Ending
 
 TIMEOUT = 30.0
 """Seconds. A manager without a leader answers only after 20 s."""

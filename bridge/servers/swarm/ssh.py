@@ -20,7 +20,7 @@ from requests.adapters import HTTPAdapter
 from urllib3 import HTTPConnectionPool
 from urllib3.connection import HTTPConnection
 
-from bridge.model.settings import SshAddress
+from bridge.model.configuration.settings import SshAddress
 
 CONNECT = 10
 """Seconds for connecting to the other machine and for the first answer of its ssh server."""

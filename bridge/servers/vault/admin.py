@@ -13,11 +13,11 @@ from urllib.parse import quote
 
 import requests
 
-from bridge.clock import boot_clock
 from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import CertLogin, TokenFile, VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
-from bridge.model.settings import CertLogin, TokenFile, VaultSettings
+from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import Answer, Http, Json, RateLimit
 
 

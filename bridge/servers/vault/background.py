@@ -13,11 +13,11 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from bridge.cancellation import Cancellation
-from bridge.clock import boot_clock
-from bridge.model.actions import Action, MintGeneration, Tend, TendGeneration, concerns
-from bridge.model.memory import Outcome
-from bridge.model.renewals import is_renewal
+from bridge.model.cycle.actions import Action, MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.cycle.memory import Outcome
+from bridge.model.cycle.renewals import is_renewal
+from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault
 
 FOREGROUND = 2.0

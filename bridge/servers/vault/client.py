@@ -7,12 +7,12 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
-from bridge.cancellation import Cancellation
-from bridge.clock import boot_clock
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.settings import TokenFile, VaultSettings
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
+from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.folders import Folders
 from bridge.servers.vault.http import Answer, Http, Json, RateLimit
 from bridge.servers.vault.kv import Kv

@@ -6,7 +6,7 @@ import re
 from typing import assert_never
 
 from bridge.errors import LoginRefused, VaultUnreachable
-from bridge.model.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
+from bridge.model.configuration.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.servers.vault.http import FORCED_TOKEN, Answer, Http, Json
 

@@ -10,7 +10,7 @@ from math import inf
 from urllib.parse import quote
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
-from bridge.model.timestamps import instant, moment
+from bridge.model.text.times import instant, moment
 from bridge.servers.vault.http import Answer, Json
 from bridge.servers.vault.session import Session, data_of, refusal
 from bridge.sources.kv.source import KvPath

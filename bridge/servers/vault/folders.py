@@ -13,7 +13,7 @@ from urllib.parse import quote
 import requests
 
 from bridge.errors import NOT_UNDERSTOOD
-from bridge.model.vault_view import Document
+from bridge.model.vault.view import Document
 from bridge.servers.vault.http import Answer
 from bridge.servers.vault.session import Session
 from bridge.sources.folder import Apart, Folder, Page, Unit

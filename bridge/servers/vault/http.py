@@ -25,12 +25,12 @@ from typing import Any, cast
 import requests
 from hvac.adapters import RawAdapter
 
-from bridge.cancellation import Cancellation
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
-from bridge.model.settings import VaultSettings
+from bridge.model.configuration.settings import VaultSettings
+from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.counters import VAULT, Ending
 from bridge.servers.vault.answers import Answer, Json, outage, without_statement
 from bridge.servers.vault.transport import base_url, connection_error, open_session
-from bridge.tally import VAULT, Ending
 
 __all__ = ["Answer", "Http", "Json", "RateLimit", "without_statement"]
 

@@ -15,10 +15,10 @@ from urllib.parse import quote
 import requests
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
-from bridge.model.leased import RoleDocument
+from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
-from bridge.model.settings import Custody
-from bridge.model.source import Source
+from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.source import Source
 from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, Answer, Json
 from bridge.servers.vault.roles import VAULTS_OWN_MAX, Roles
 from bridge.servers.vault.session import Session, data_of, missing, remedy

@@ -9,7 +9,7 @@ import requests
 
 from bridge.errors import NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault_view import PathList
+from bridge.model.vault.view import PathList
 from bridge.servers.vault.http import Answer
 from bridge.servers.vault.kv import Kv
 from bridge.servers.vault.session import Session, data_of, refusal

@@ -19,8 +19,8 @@ from urllib.parse import quote
 import requests
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
-from bridge.model.settings import AppRole, Auth, CertLogin, TokenFile
-from bridge.model.timestamps import instant
+from bridge.model.configuration.settings import AppRole, Auth, CertLogin, TokenFile
+from bridge.model.text.times import instant
 from bridge.servers.vault.credential import Credential, Files, Method, text_of
 from bridge.servers.vault.http import LOOKUP_SELF, Answer, Http, Json
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
-from bridge.model.leased import RoleDocument
 from bridge.model.reasons import Reason
+from bridge.model.stored.leased import RoleDocument
 from bridge.servers.vault.http import Answer, Json
 from bridge.servers.vault.session import Session, data_of, refusal
 from bridge.sources.database.source import DatabaseRole

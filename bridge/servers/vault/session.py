@@ -12,7 +12,7 @@ from tenacity.wait import wait_random_exponential
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 from bridge.servers.vault.http import Answer, Http, Json
 from bridge.servers.vault.login import Login
 

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from math import inf
 from urllib.parse import quote
 
-from bridge.clock import Clock
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
-from bridge.model.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import instant
+from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
+from bridge.model.text.times import instant
+from bridge.runtime.clock import Clock
 from bridge.servers.vault.http import Answer, Json
 from bridge.servers.vault.session import Session, data_of, missing, refusal
 from bridge.sources.static.source import StaticRoles

@@ -6,8 +6,8 @@ import base64
 from urllib.parse import quote
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import TransitKey
 from bridge.model.reasons import Reason
-from bridge.model.settings import TransitKey
 from bridge.servers.vault.http import Answer, Json
 from bridge.servers.vault.session import Session, data_of
 

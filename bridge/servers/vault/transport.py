@@ -12,7 +12,7 @@ from urllib3.connection import HTTPConnection
 from urllib3.connectionpool import HTTPConnectionPool
 
 from bridge.errors import VaultUnreachable
-from bridge.model.settings import CertLogin, VaultSettings
+from bridge.model.configuration.settings import CertLogin, VaultSettings
 from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
 
 _UNIX = "unix://"

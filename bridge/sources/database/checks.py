@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.decide.credentials.keep import RENEW_AT
+from bridge.decide.credentials.renew import RENEW_AT
 from bridge.errors import Exit
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
-from bridge.model.leased import RoleDocument
-from bridge.model.source import Source
+from bridge.model.configuration.desired import Desired
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.source import Source
 from bridge.sources.lives import OUTAGE, span
 from bridge.sources.logins import TERMINATE, closes_connections, sql_of
 

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
-from bridge.model.actions import MintGeneration
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level, to_grant
-from bridge.model.leased import RoleDocument, lease_labels
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.vault_view import Document
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.stored.leased import RoleDocument, lease_labels
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.vault.view import Document
+from bridge.model.versions.source import Source
 from bridge.sources.database.checks import check_revocation, check_role
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
 from bridge.sources.lives import span
 from bridge.sources.logins import check_whole_login
-from bridge.sources.mistakes import Mistakes, mapping, of_credential
+from bridge.sources.validation import Mistakes, mapping, of_credential
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from bridge.model.source import Source
+from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True, order=True)

@@ -6,12 +6,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from bridge.model.identity import Identity
-from bridge.model.leased import Leased
-from bridge.model.mirror import Mirror
 from bridge.model.reasons import Reason
-from bridge.model.source import Prefix, Source
-from bridge.model.vault_view import Document, KvDocument, KvVersion, Unreadable
+from bridge.model.stored.leased import Leased
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.vault.view import Document, KvDocument, KvVersion, Unreadable
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Prefix, Source
 from bridge.sources.database.source import DatabaseRole
 
 
@@ -84,7 +84,7 @@ class KvPath(Source):
         return bool(same and seen and seen.created == version.created and seen.destroyed)
 
     def inferred(
-        self, mirrors: Sequence[Mirror], refused: Identity | None
+        self, mirrors: Sequence[SecretVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the mirrored versions, and the one that was refused."""
         known = [m.identity for m in mirrors if not (m.outlived or m.identity.by_hand)]

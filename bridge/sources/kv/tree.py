@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, ClassVar
 from bridge.errors import Exit
 from bridge.keys.base import Model
 from bridge.keys.values import VaultFolder, VaultPath
-from bridge.model.desired import Desired, Tree
-from bridge.model.findings import Finding, Level
+from bridge.model.configuration.desired import Desired, Tree
 from bridge.model.reasons import Reason
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.vault_view import Document, PathList
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.vault.view import Document, PathList
+from bridge.model.versions.source import Source
 from bridge.sources.kind import Kind
 from bridge.sources.kv.kind import Kv, check_read
 from bridge.sources.kv.source import KvPath, KvPrefix

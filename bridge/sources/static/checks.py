@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.errors import Exit
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
-from bridge.model.leased import NEVER_ROTATED, StaticDocument
-from bridge.model.timestamps import timestamp
+from bridge.model.configuration.desired import Desired
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument
+from bridge.model.text.times import timestamp
 from bridge.sources.lives import OUTAGE, span
 from bridge.sources.static.source import StaticRoles
 

@@ -11,21 +11,21 @@ from pydantic import Field
 from bridge.errors import Exit, VaultError, VaultUnreachable
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath, without_slashes
-from bridge.model.actions import MintGeneration
-from bridge.model.desired import Desired
-from bridge.model.findings import Finding, Level
-from bridge.model.labels import ROLE
-from bridge.model.leased import Leased, StaticDocument
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.timestamps import instant
-from bridge.model.vault_view import Document
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.leased import Leased, StaticDocument
+from bridge.model.text.times import instant
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.vault.view import Document
+from bridge.model.versions.labels import ROLE
+from bridge.model.versions.source import Source
 from bridge.sources.grants import check_rules
 from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
 from bridge.sources.logins import TERMINATE, check_whole_login, closes_connections
-from bridge.sources.mistakes import Mistakes, mapping, of_credential
 from bridge.sources.static.checks import check_static
 from bridge.sources.static.source import StaticRoles
+from bridge.sources.validation import Mistakes, mapping, of_credential
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault

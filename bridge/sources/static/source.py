@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from bridge.model.identity import Identity
-from bridge.model.leased import (
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import (
     CredentialState,
     Leased,
     Life,
@@ -15,11 +15,11 @@ from bridge.model.leased import (
     StaticRole,
     Unknown,
 )
-from bridge.model.mirror import Mirror
-from bridge.model.reasons import Reason
-from bridge.model.source import Source
-from bridge.model.timestamps import instant
-from bridge.model.vault_view import Document, Unreadable
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import instant
+from bridge.model.vault.view import Document, Unreadable
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Source
 
 _NEVER = 10 * 365 * 86400.0
 """Seconds that mean "no end"."""
@@ -78,7 +78,7 @@ class StaticRoles(Source):
         return cls(namespace, mount, tuple(str(role) for role in label["roles"]))
 
     def inferred(
-        self, mirrors: Sequence[Mirror], refused: Identity | None
+        self, mirrors: Sequence[SecretVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the roles as they are if nobody has rotated them since they were mirrored."""
         del refused
@@ -90,7 +90,7 @@ class StaticRoles(Source):
 
     def state_of(
         self,
-        mirror: Mirror,
+        mirror: SecretVersion,
         document: Document | Unreadable | None,
         started: float,
         *,

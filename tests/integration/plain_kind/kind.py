@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from bridge.errors import VaultRefused
-from bridge.keys.base import Model
-from bridge.keys.values import VaultPath
 from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.reasons import Reason
 from bridge.model.rule import Rule
 from bridge.model.source import Source
 from bridge.model.vault_view import Document, KvDocument, KvVersion
+
+from bridge.errors import VaultRefused
+from bridge.keys.base import Model
+from bridge.keys.values import VaultPath
+from bridge.model.reasons import Reason
 from bridge.sources.kind import Kind
 from tests.integration.plain_kind.source import PlainPath
 

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.identity import Identity
-from bridge.model.reasons import Reason
 from bridge.model.source import Source
 from bridge.model.vault_view import Document, KvDocument
+
+from bridge.model.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)

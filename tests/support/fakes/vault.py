@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault_view import Document
+from bridge.model.vault.view import Document
 from bridge.servers.vault.folders import Read
 from bridge.sources.folder import Apart, Page, Unit
 from bridge.sources.kv.source import KvPath

@@ -11,7 +11,7 @@ from bridge.config import Configuration, load
 from bridge.config.include import read_whole
 from bridge.config.one_file import one_file, written
 from bridge.errors import ConfigError
-from bridge.model.desired import FileFields
+from bridge.model.configuration.desired import FileFields
 from tests.unit.config.test_load import ROOT
 
 MAIN = """\

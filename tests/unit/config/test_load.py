@@ -16,18 +16,18 @@ from bridge.config.rules import contradictions
 from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError
 from bridge.keys.values import Duration, Mode
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Decode,
     FileFields,
     Format,
+    Grant,
     Retain,
     Rollout,
     TrailingNewline,
 )
-from bridge.model.discovery import Grant
-from bridge.model.notification import Receiver, Topic
-from bridge.model.settings import AppRole, CertLogin, JwtLogin, TokenFile
+from bridge.model.configuration.notification import Receiver, Topic
+from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
 from bridge.sources.kv.source import KvPath
 
 ROOT = Path(__file__).parents[3]

@@ -10,8 +10,8 @@ import yaml
 
 from bridge.config import Configuration, load
 from bridge.errors import ConfigError
-from bridge.model.settings import AppRole, TokenFile
-from bridge.model.window import Window
+from bridge.model.configuration.settings import AppRole, TokenFile
+from bridge.model.configuration.window import Window
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from bridge.config.rules import contradictions
 from bridge.config.yaml_file import Source
-from bridge.model.service import is_in_the_way
+from bridge.model.swarm.service import is_in_the_way
 
 _TARGETS = st.lists(st.sampled_from(["a", "a/b", "a/b/c", "b", "./b", "/run/secrets/a", "/a", "/"]))
 

@@ -8,8 +8,8 @@ import pytest
 
 from bridge.config import load
 from bridge.errors import ConfigError
-from bridge.model.desired import Content, Format, Tree
-from bridge.report.policy import rules_of
+from bridge.model.configuration.desired import Content, Format, Tree
+from bridge.report.policy.rules import rules_of
 from bridge.sources.kv.source import KvPrefix
 
 _BASE = """\

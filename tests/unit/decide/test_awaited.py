@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.awaited import awaited, maybe_due, unended
-from bridge.model.labels import ENDED, GOOD, RETIRING
-from bridge.model.plan import Plan
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
+from bridge.model.cycle.plan import Plan
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.labels import ENDED, GOOD, RETIRING
 from tests.support.builders import (
     desired_of,
     document,

@@ -9,17 +9,16 @@ import pytest
 
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
-from bridge.model.desired import Desired, DesiredSecret, Rollout
-from bridge.model.labels import ROLL
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
+from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.timestamps import timestamp
-from bridge.model.world import World
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.swarm.service import UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -140,7 +139,7 @@ def test_a_static_role_is_rotated_after_its_grace(step: float) -> None:
 @STEPS
 def test_the_next_generation_after_a_failed_one_is_made_in_time(step: float) -> None:
     secret = leased("api")
-    mark = SetAside(By.FAILURE, timestamp(NOW), "it failed").write()
+    mark = Quarantine(By.FAILURE, timestamp(NOW), "it failed").write()
     world = _leased_at(secret, {}, {aside_label("id-api"): mark}, on="db_v1")
     desired = desired_of(secrets=[secret], rollout=Rollout(timeout=100.0))
     for later, made in ((90.0, 0), (101.0, 1)):

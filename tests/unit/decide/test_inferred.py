@@ -8,17 +8,17 @@ import pytest
 
 from bridge.decide.cycle import decide
 from bridge.decide.inferred import infer_vault
-from bridge.model.actions import MintGeneration
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.labels import ROLE as ROLE_LABEL
-from bridge.model.labels import labels_of
-from bridge.model.leased import Life, StaticDocument
-from bridge.model.memory import Memory
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, Unreadable
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Life, StaticDocument
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import ROLE as ROLE_LABEL
+from bridge.model.versions.labels import labels_of
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import (
     NOW,

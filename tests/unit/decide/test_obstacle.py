@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.awaited import next_held_by, obstacle
-from bridge.model.conditions import Hold
-from bridge.model.plan import Plan
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.wishes import Do, Pause, Wish
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.swarm.service import Service
 from tests.support.builders import BORN, document, secret_of, service_of, task_of, world_of
 
 IDLE = service_of("api")
@@ -30,7 +30,9 @@ NOTHING = Plan(chains=(), holds=(), conditions=())
 def test_what_is_to_be_forgotten_is_still_needed(service: Service, runs: bool, words: str) -> None:
     tasks = (task_of(service, "db_v1"),) if runs else ()
     swarm = world_of(document(1), [secret_of(1)], [service], tasks).swarm
-    found = obstacle("db", Wish(do=Do.FORGET, at=BORN), swarm.mirrors, swarm, {}, NOTHING)
+    found = obstacle(
+        "db", OperatorRequest(do=Do.FORGET, at=BORN), swarm.mirrors, swarm, {}, NOTHING
+    )
     assert words in found
     assert bool(words) == bool(found)
 
@@ -39,17 +41,17 @@ def test_what_is_to_be_forgotten_is_still_needed(service: Service, runs: bool, w
 def test_no_credential_is_made_during_a_pause(paused: str, command: str) -> None:
     swarm = world_of(document(1), [secret_of(1)], []).swarm
     held = replace(swarm, pauses={paused: Pause(BORN, "a freeze")})
-    rotate = Wish(do=Do.ROTATE, at=BORN)
+    rotate = OperatorRequest(do=Do.ROTATE, at=BORN)
     assert f"a freeze; `vault-bridge {command}" in obstacle("db", rotate, (), held, {}, NOTHING)
     assert not obstacle("db", rotate, (), swarm, {}, NOTHING)
-    assert not obstacle("db", Wish(do=Do.RETRY, at=BORN), (), held, {}, NOTHING)
+    assert not obstacle("db", OperatorRequest(do=Do.RETRY, at=BORN), (), held, {}, NOTHING)
 
 
 def test_a_window_that_is_closed_holds_up_a_rotation_and_nothing_else() -> None:
     swarm = world_of(document(1), [secret_of(1)], []).swarm
     closed = Hold(secret="db", reason=Reason.WINDOW_CLOSED, message="the next window opens at 2")
     plan = replace(NOTHING, holds=(closed,))
-    rotate, resync = (Wish(do=do, at=BORN) for do in (Do.ROTATE, Do.RESYNC))
+    rotate, resync = (OperatorRequest(do=do, at=BORN) for do in (Do.ROTATE, Do.RESYNC))
     assert obstacle("db", rotate, (), swarm, {}, plan) == closed.message
     assert not obstacle("db", resync, (), swarm, {}, plan)
     assert not obstacle("web", rotate, (), swarm, {}, plan)

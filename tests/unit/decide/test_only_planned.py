@@ -6,10 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.ahead import foresee
+from bridge.decide.forecast import foresee
 from bridge.decide.inferred import infer_vault
 from bridge.decide.only_planned import as_reviewed, only_planned
-from bridge.model.actions import (
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import (
     Annotate,
     MintGeneration,
     NoteState,
@@ -19,16 +20,15 @@ from bridge.model.actions import (
     TendGeneration,
     WakeUpdater,
 )
-from bridge.model.changes import ChangeKind
-from bridge.model.desired import Rollout
-from bridge.model.labels import GOOD
-from bridge.model.leadership import read_seen, write_seen
-from bridge.model.memory import Memory
-from bridge.model.plan_file import PlanFile, Planned
+from bridge.model.cycle.changes import ChangeKind
+from bridge.model.cycle.leadership import read_seen, write_seen
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan_file import PlanFile, Planned
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.vault_view import Unreadable
-from bridge.model.world import World
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.vault.view import Unreadable
+from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     BORN,
     NOW,
@@ -202,7 +202,7 @@ def test_what_is_made_removed_ended_or_woken_must_be_in_the_plan_as_well() -> No
 
 
 def test_a_roll_of_the_plan_that_fails_goes_back_and_another_service_is_left_alone() -> None:
-    mark = SetAside(By.FAILURE, BORN, "it fails").write()
+    mark = Quarantine(By.FAILURE, BORN, "it fails").write()
     ill = secret_of(2, labels={aside_label("id-api"): mark, aside_label("id-other"): mark})
     services = [service_of(name, "db_v2") for name in ("api", "other")]
     world = world_of(document(2), [secret_of(1, labels={GOOD: BORN}), ill], services)

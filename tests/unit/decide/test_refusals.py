@@ -9,16 +9,16 @@ import pytest
 from bridge.decide.cycle import decide
 from bridge.decide.inferred import infer_vault
 from bridge.decide.remember import remember
-from bridge.model.actions import RollService
-from bridge.model.conditions import Condition
-from bridge.model.labels import GOOD
-from bridge.model.leadership import Holder, read_seen, write_seen
-from bridge.model.memory import Memory, Outcome, Result
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.leadership import Holder, read_seen, write_seen
+from bridge.model.cycle.memory import Memory, Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.vault_view import EVERYTHING, KvDocument, Seen, Unreadable
-from bridge.model.verdicts import Refusal, Verdict
-from bridge.model.world import World
+from bridge.model.stored.verdicts import Refusal, Verdict
+from bridge.model.vault.view import EVERYTHING, KvDocument, Seen, Unreadable
+from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     BORN,

@@ -6,16 +6,16 @@ from dataclasses import replace
 
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.actions import CreateSecret, NoteState, RollService, Tend, TendGeneration
-from bridge.model.desired import Rollout
-from bridge.model.labels import GOOD, REFUSED, ROLL
-from bridge.model.memory import Memory, Outcome, Result
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import CreateSecret, NoteState, RollService, Tend, TendGeneration
+from bridge.model.cycle.memory import Memory, Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.verdicts import Verdict
-from bridge.model.world import World
+from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.labels import GOOD, REFUSED, ROLL
 from tests.support.builders import (
     NOW,
     actions_of,

@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.decide.ahead import foresee
+from bridge.decide.forecast import foresee
 from bridge.decide.inferred import infer_vault
-from bridge.model.actions import CreateSecret, RollService
-from bridge.model.asks import asks_of
-from bridge.model.conditions import Condition, ServiceCondition
-from bridge.model.desired import AskedBy, Desired, FileFields
-from bridge.model.discovery import Grant
-from bridge.model.labels import GOOD
-from bridge.model.memory import Memory
+from bridge.model.configuration.desired import AskedBy, Desired, FileFields, Grant
+from bridge.model.cycle.actions import CreateSecret, RollService
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
-from bridge.model.world import World
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_labels import asks_of
+from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     BORN,
     NOW,

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from bridge.model.labels import ROLL
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.timestamps import moment
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.text.times import moment
+from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     desired_of,
     document,
@@ -34,7 +34,7 @@ def test_a_service_changed_last_when_its_roll_failed() -> None:
     """Of the roll that Swarm rolled back, nothing is left but the mark."""
     began, failed = "2026-11-05T00:00:00Z", "2026-11-09T00:00:00Z"
     rolled = {f"{ROLL}id-api": json.dumps({"at": began, "done": began})}
-    aside = {aside_label("id-api"): SetAside(By.FAILURE, failed, "task: exit 3").write()}
+    aside = {aside_label("id-api"): Quarantine(By.FAILURE, failed, "task: exit 3").write()}
     secrets = [secret_of(1, labels=rolled), secret_of(2, labels=aside)]
     world = world_of(document(2), secrets, [service_of("api", "db_v1")])
     (condition,) = plan_of(desired_of("api"), world).conditions

@@ -7,23 +7,22 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.ahead import foresee
+from bridge.decide.forecast import foresee
 from bridge.decide.inferred import infer_vault, with_mirrored
 from bridge.decide.resolve import resolve
-from bridge.model.actions import CreateSecret
-from bridge.model.conditions import Condition, Hold
-from bridge.model.desired import Content, Desired, Format, Tree
-from bridge.model.discovery import Grant
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import GOOD
-from bridge.model.leadership import write_seen
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Content, Desired, Format, Grant, Tree
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.leadership import write_seen
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
-from bridge.model.vault_view import NOT_YET, Document, PathList, Unreadable
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import Service
+from bridge.model.vault.view import NOT_YET, Document, PathList, Unreadable
+from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
     BORN,
@@ -276,7 +275,7 @@ def test_what_is_mirrored_anyhow_is_no_less_needed_while_it_is_not_listed(
 def test_what_is_to_be_adopted_is_needed() -> None:
     """No service asks for it by label, or refers to a version of ours: it was made by hand."""
     world = _world(["a", "b"])
-    wish = Wish(do=Do.ADOPT, at=BORN, why="")
+    wish = OperatorRequest(do=Do.ADOPT, at=BORN, why="")
     swarm = replace(world.swarm, wishes={"shop_b": wish})
     found = resolve(_desired(), replace(world, swarm=swarm)).desired.secrets
     assert [secret.name for secret in found] == ["shop_b"]

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.evidence.acts import Author, acts_of, asked, is_recorded
-from bridge.model.actions import (
+from bridge.model.cycle.actions import (
     Action,
     Annotate,
     NoteState,
@@ -18,13 +18,13 @@ from bridge.model.actions import (
     TendGeneration,
     WakeUpdater,
 )
-from bridge.model.labels import GOOD
-from bridge.model.memory import Outcome, Result
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By, SetAside
-from bridge.model.spec import Swap
-from bridge.model.wishes import Approval, Do, FieldsWish, Pause, Wish
-from bridge.model.world import World
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
+from bridge.model.swarm.spec import Swap
+from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     NOW,
     ROLE,
@@ -97,7 +97,7 @@ def test_a_roll_that_goes_back_belongs_to_the_version_that_it_leaves() -> None:
 
 
 def test_one_that_an_operator_wanted_names_the_operator() -> None:
-    aside = SetAside(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
+    aside = Quarantine(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
     secrets = [secret_of(1), secret_of(2, labels={"vault-bridge.aside": aside})]
     world = world_of(document(2), secrets, [service_of("api", "db_v2")])
     roll = RollService(**ROLL, swaps=(_swap(to=1, left=2),), reason=Reason.GOING_BACK)
@@ -106,11 +106,11 @@ def test_one_that_an_operator_wanted_names_the_operator() -> None:
 
 
 def _asked(do: Do, **more: Any) -> dict[str, str]:
-    return {"vault-bridge.asked": Wish(do=do, at="t", by="alice@desk", **more).write()}
+    return {"vault-bridge.asked": OperatorRequest(do=do, at="t", by="alice@desk", **more).write()}
 
 
 def test_a_rollback_names_the_account_through_to_its_rolls() -> None:
-    aside = SetAside(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
+    aside = Quarantine(By.OPERATOR, "t", "an operator rolled back: it leaked").write()
     labels = {"vault-bridge.aside": aside, **_asked(Do.ROLLBACK, why="it leaked", to=1)}
     world = world_of(
         document(2), [secret_of(1), secret_of(2, labels=labels)], [service_of("api", "db_v2")]
@@ -155,7 +155,7 @@ def test_an_approval_and_a_command_for_file_fields_are_named_with_the_rolls_they
 
 
 def test_a_service_that_was_rolled_back_without_the_bridge_was_so_by_an_operator() -> None:
-    mark = {"vault-bridge.aside.id-api": SetAside(By.OPERATOR, "t", "by hand").write()}
+    mark = {"vault-bridge.aside.id-api": Quarantine(By.OPERATOR, "t", "by hand").write()}
     (record,) = _records(Annotate(**NOTE, reason=Reason.SET_ASIDE, put=mark), _world())
     assert record["asked_by"] == {
         "kind": "operator",
@@ -165,7 +165,7 @@ def test_a_service_that_was_rolled_back_without_the_bridge_was_so_by_an_operator
 
 
 def test_a_wish_is_named_with_who_why_and_when() -> None:
-    wish = Wish(do=Do.ROTATE, at="t", why="it leaked", by="alice@desk")
+    wish = OperatorRequest(do=Do.ROTATE, at="t", why="it leaked", by="alice@desk")
     world = leased_world([generation_secret(1)], wishes={"db": wish})
     (record,) = _records(minted(Reason.ROTATION_ASKED), world)
     asked = {"command": "rotate", "name": "alice@desk", "reason": "it leaked", "at": "t"}
@@ -229,8 +229,8 @@ def test_an_updater_that_is_woken_belongs_to_no_version_where_no_roll_is_open() 
 
 
 def test_a_command_that_waits_behind_another_is_recorded_once() -> None:
-    rotate = Wish(do=Do.ROTATE, at="t", to=1)
-    both = Wish(do=Do.RETRY, at="u", then=(rotate,))
+    rotate = OperatorRequest(do=Do.ROTATE, at="t", to=1)
+    both = OperatorRequest(do=Do.RETRY, at="u", then=(rotate,))
     views = [_world(wishes={"db": wish}).swarm for wish in (rotate, both, rotate)]
     found = [
         record["asked_by"]
@@ -244,11 +244,13 @@ def test_a_command_that_waits_behind_another_is_recorded_once() -> None:
 
 
 def test_a_resume_that_ends_a_pause_and_a_rollback_is_one_command() -> None:
-    wish = Wish(do=Do.RESUME, at="2026-11-01T00:00:01Z", why="w", by="alice@desk")
+    wish = OperatorRequest(do=Do.RESUME, at="2026-11-01T00:00:01Z", why="w", by="alice@desk")
     ended = Pause(wish.at, "w", "alice@desk")
     paused = _world(pauses={"db": Pause("t")}).swarm
     resumed = _world(wishes={"db": wish}, resumed={"db": ended}).swarm
     assert len(list(asked(AUTHOR, paused, resumed, 1.0))) == 1
     assert len(list(asked(AUTHOR, None, resumed, 1.0, "2026-11-01T00:00:00Z"))) == 1
-    later = _world(wishes={"db": Wish(do=Do.RESUME, at="u")}, resumed={"db": ended}).swarm
+    later = _world(
+        wishes={"db": OperatorRequest(do=Do.RESUME, at="u")}, resumed={"db": ended}
+    ).swarm
     assert len(list(asked(AUTHOR, resumed, later, 1.0))) == 1

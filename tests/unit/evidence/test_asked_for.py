@@ -10,12 +10,12 @@ import pytest
 
 from bridge.config import Configuration, load
 from bridge.errors import ConfigError
-from bridge.model.audit_head import AuditHead
+from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.reasons import Reason, State
-from bridge.model.settings import AuditSettings, TransitKey
-from bridge.model.wishes import Approval, Do, Pause, Wish
-from bridge.processes import this_account
-from bridge.report.policy import policy_hcl
+from bridge.model.stored.audit_head import AuditHead
+from bridge.model.stored.requests import Approval, Do, OperatorRequest, Pause
+from bridge.report.policy.rules import policy_hcl
+from bridge.runtime.processes import this_account
 from bridge.sources.kv.kind import read_document
 from tests.support.builders import (
     desired_of,
@@ -73,8 +73,8 @@ def test_who_wrote_a_version_in_vault() -> None:
 
 
 def test_a_wish_keeps_who_asked() -> None:
-    wish = Wish(do=Do.RETRY, at="t", why="w", by="alice@desk")
-    assert Wish.read(wish.write()) == wish
+    wish = OperatorRequest(do=Do.RETRY, at="t", why="w", by="alice@desk")
+    assert OperatorRequest.read(wish.write()) == wish
     pause = Pause("t", "w", "alice@desk")
     assert Pause.read(pause.write()) == pause
     approval = Approval(version=2, created="c", at="t", why="w", by="alice@desk")

@@ -16,7 +16,7 @@ from bridge.evidence.chain import Fault, Verdict
 from bridge.evidence.histories import History, histories_of
 from bridge.evidence.public_key import BadPublicKey, checks_with
 from bridge.evidence.reading import Wanted
-from bridge.model.timestamps import instant, timestamp
+from bridge.model.text.times import instant, timestamp
 
 DAY = 86400.0
 START = instant("2026-11-01T00:00:00Z") / 1e9

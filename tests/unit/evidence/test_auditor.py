@@ -16,16 +16,16 @@ from bridge.evidence.acts import Author
 from bridge.evidence.auditor import Auditor, Unwritten, held_back
 from bridge.evidence.chain import verify
 from bridge.evidence.reading import lines_of
-from bridge.model.actions import CreateSecret, Tend, TendGeneration
-from bridge.model.audit_head import AUDIT, AuditHead
-from bridge.model.memory import Outcome, Result
-from bridge.model.plan import Plan
+from bridge.model.configuration.settings import AuditSettings, TransitKey
+from bridge.model.cycle.actions import CreateSecret, Tend, TendGeneration
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.settings import AuditSettings, TransitKey
-from bridge.model.swarm_view import SwarmView
-from bridge.model.vault_view import VaultView
-from bridge.model.wishes import Approval, Do, Pause, Wish
-from bridge.model.world import World
+from bridge.model.stored.audit_head import AUDIT, AuditHead
+from bridge.model.stored.requests import Approval, Do, OperatorRequest, Pause
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import VaultView
 from tests.support.builders import NOW, PATH, document, identity, wanted
 
 CREATE = CreateSecret(
@@ -349,7 +349,7 @@ def test_vault_away_holds_nothing_up_and_is_asked_again(tmp_path: Path) -> None:
 
 def test_what_operators_ask_for_is_recorded_once(scene: _Scene) -> None:
     scene.cycle(CREATE)
-    wish = Wish(do=Do.RETRY, at="2027-01-15T08:00:01Z", why="cured", by="alice@desk")
+    wish = OperatorRequest(do=Do.RETRY, at="2027-01-15T08:00:01Z", why="cured", by="alice@desk")
     pauses = {"db": Pause("2027-01-15T08:00:02Z", "freeze", "bob@desk")}
     approvals = {
         "db": Approval(

@@ -12,14 +12,14 @@ import pytest
 from bridge.evidence.acts import Author
 from bridge.evidence.both_valid import Window, windows_of
 from bridge.evidence.by_others import ByOthers
-from bridge.model.actions import RollService
-from bridge.model.memory import Outcome, Result
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task, UpdateState
-from bridge.model.spec import Swap
-from bridge.model.swarm_view import SwarmView, Unread
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.swarm.spec import Swap
+from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
 BACK: Mapping[str, Any] = {

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from bridge.evidence.chain import SIGNED, Line, head_after, linked, verify
 from bridge.evidence.reading import Wanted, lines_of
-from bridge.model.audit_head import AuditHead
+from bridge.model.stored.audit_head import AuditHead
 
 Record = dict[str, Any]
 

@@ -10,9 +10,7 @@ import pytest
 
 from bridge.check.audit import check_audit
 from bridge.errors import VaultRefused, VaultUnreachable
-from bridge.model.findings import Level
-from bridge.model.reasons import Reason
-from bridge.model.settings import (
+from bridge.model.configuration.settings import (
     AuditSettings,
     DockerSettings,
     Settings,
@@ -20,6 +18,8 @@ from bridge.model.settings import (
     TransitKey,
     VaultSettings,
 )
+from bridge.model.reasons import Reason
+from bridge.model.reporting.findings import Level
 
 KEY = TransitKey(mount="transit", key="k")
 

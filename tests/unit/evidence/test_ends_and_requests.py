@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 
 from bridge.evidence.acts import Author, acts_of
-from bridge.model.actions import Action, Annotate, MintGeneration, RollService, TendGeneration
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import RETIRING
-from bridge.model.leased import GenerationView, Gone
-from bridge.model.memory import Outcome, Result
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, KvVersion
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService, TendGeneration
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import GenerationView, Gone
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, KvVersion
+from bridge.model.versions.labels import RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     LIVES,
@@ -82,8 +82,8 @@ def test_one_that_is_due_by_its_age_alone_was_asked_for_by_the_schedule() -> Non
     assert _record(made, seen)["asked_by"] == {"kind": "schedule"}
 
 
-def _wish(*, first: bool) -> Wish:
-    wish = Wish(do=Do.ROTATE, at=timestamp(NOW), why="it leaked", by="alice@desk")
+def _wish(*, first: bool) -> OperatorRequest:
+    wish = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="it leaked", by="alice@desk")
     return replace(wish, to=1, at_once=True, first=first)
 
 

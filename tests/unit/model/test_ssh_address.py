@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.settings import SshAddress
+from bridge.model.configuration.settings import SshAddress
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.spec import Swap
+from bridge.model.swarm.spec import Swap
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, minted
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Kind
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
+from bridge.model.swarm.service import Kind
+from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
     desired_of,

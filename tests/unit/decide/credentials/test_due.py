@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.model.actions import MintGeneration
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.wishes import Do, Wish
+from bridge.model.stored.requests import Do, OperatorRequest
 from tests.support.builders import (
     BORN,
     actions_of,
@@ -30,7 +30,7 @@ def _asked(*, lost: bool, asked: bool = True) -> Plan:
         task_of(API, "db_v1", number=2, node="n", desired_state="shutdown", lost=lost),
     ]
     world = leased_world([generation_secret(1), generation_secret(2)], [API], tasks=tasks)
-    wishes = {"db": Wish(do=Do.ROTATE, at=BORN, to=2)} if asked else {}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at=BORN, to=2)} if asked else {}
     world = replace(world, swarm=replace(world.swarm, wishes=wishes))
     return plan_of(desired_of(secrets=[leased("api")]), world)
 

@@ -6,15 +6,19 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, with_leases
 from bridge.decide.remember import remember
-from bridge.decide.situation import Situation
 from bridge.decide.versions.target import find_target
-from bridge.model.actions import MintGeneration, RollService, Tend, TendGeneration
-from bridge.model.desired import Desired, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ACCESSOR, AT_ONCE, ENDED, LEASE, PREFIX, RETIRING, TRIES, VANISHED
-from bridge.model.leased import (
+from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.cycle.actions import MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import (
     END_FIRST,
     END_NOW,
     GenerationView,
@@ -23,16 +27,21 @@ from bridge.model.leased import (
     RoleDocument,
     Unknown,
 )
-from bridge.model.memory import Backoff, Memory
-from bridge.model.plan import Plan
-from bridge.model.precheck import Engine, Precheck
-from bridge.model.reasons import Reason, State
-from bridge.model.set_aside import By
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import Unreadable
-from bridge.model.verdicts import Refusal
-from bridge.model.wishes import Do, Pause, Wish
-from bridge.model.world import World
+from bridge.model.stored.marks import By
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.stored.verdicts import Refusal
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Unreadable
+from bridge.model.versions.labels import (
+    ACCESSOR,
+    AT_ONCE,
+    ENDED,
+    LEASE,
+    PREFIX,
+    RETIRING,
+    TRIES,
+    VANISHED,
+)
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -209,7 +218,7 @@ def test_services_must_leave_what_is_over_or_ends_soon() -> None:
         world = leased_world([secret], [], {"one_v1": view}, lives={ROLES["one"]: LIVES})
         memory = vanished_before("one_v1") if view is GONE else Memory()
         target = find_target(desired.secrets[0], "default", world, memory, NOW)
-        known = Situation(desired, world, memory, NOW)
+        known = Context(desired, world, memory, NOW)
         [found] = with_leases([target], generations_by_name(known), known)
         assert bool(found.urgent) is urgent
 
@@ -359,7 +368,7 @@ def test_only_a_leaked_credential_that_ends_first_does_not_wait_for_the_precheck
     precheck = Precheck(engine=Engine.POSTGRESQL, host="db", port=5432)
     desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)], rollout=ROLLOUT)
     labels = {AT_ONCE: END_FIRST, RETIRING: timestamp(NOW)} if first else {AT_ONCE: END_NOW}
-    wish = Wish(do=Do.ROTATE, at=timestamp(NOW), to=1, at_once=True, first=first)
+    wish = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), to=1, at_once=True, first=first)
     made, services = [generation_secret(1, labels=labels)], [service_of("api", "db_v1")]
     plan = plan_of(desired, leased_world(made, services, wishes={"db": wish}))
     (mint,) = actions_of(plan, MintGeneration)

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import Annotate, CreateSecret, MintGeneration, RollService
-from bridge.model.desired import Content, Format, KvLease, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ENDED, GOOD
-from bridge.model.leased import GenerationView, Gone, Unknown, lease_labels
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Content, Format, KvLease, Rollout
+from bridge.model.cycle.actions import Annotate, CreateSecret, MintGeneration, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import GenerationView, Gone, Unknown, lease_labels
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ENDED, GOOD
 from tests.support.builders import (
     LIVES,
     NOW,

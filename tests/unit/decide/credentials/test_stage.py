@@ -7,19 +7,25 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import MintGeneration, NoteState, RollService, TendGeneration, action_key
-from bridge.model.desired import DesiredSecret, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ENDED, RETIRING, TRIES, VANISHED
-from bridge.model.leased import GenerationView, Gone, RoleDocument, Unknown
-from bridge.model.memory import Backoff, Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import DesiredSecret, Rollout
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import (
+    MintGeneration,
+    NoteState,
+    RollService,
+    TendGeneration,
+    action_key,
+)
+from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By, SetAside
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, KvVersion
-from bridge.model.window import Window
-from bridge.model.wishes import Do, Pause, Wish
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import GenerationView, Gone, RoleDocument, Unknown
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, KvVersion
+from bridge.model.versions.labels import ENDED, RETIRING, TRIES, VANISHED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     LIVES,
@@ -47,7 +53,7 @@ GONE = seen(Gone(), Gone())
 def aside(by: By, where: str = "", *, ago: float = 10.0, tried: bool = False) -> dict[str, str]:
     """Return the label of a generation that is set aside."""
     label = "vault-bridge.aside" + (f".{where}" if where else "")
-    return {label: SetAside(by, timestamp(NOW - ago), "because", tried).write()}
+    return {label: Quarantine(by, timestamp(NOW - ago), "because", tried).write()}
 
 
 def plan_for(
@@ -80,7 +86,9 @@ def held(plan: Plan) -> set[Reason]:
 
 def rotate(to: int = 1, **more: Any) -> dict[str, Any]:
     """Return an operator's wish for what comes after a generation."""
-    return {"wishes": {"db": Wish(do=Do.ROTATE, at=timestamp(NOW), why="", to=to, **more)}}
+    return {
+        "wishes": {"db": OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="", to=to, **more)}
+    }
 
 
 def old(age: float, left: float = 500.0) -> GenerationView:
@@ -422,14 +430,14 @@ def _refused_renewal() -> dict[str, Backoff]:
 def refused(plan: Plan) -> str:
     """Return why a plan refuses an operator's wish."""
     (note,) = actions_of(plan, NoteState)
-    wish = Wish.read(note.put["vault-bridge.wish.db"])
+    wish = OperatorRequest.read(note.put["vault-bridge.wish.db"])
     assert wish is not None
     return wish.refused
 
 
 def test_nobody_goes_back_to_a_credential_that_is_over() -> None:
     over = generation_secret(1, labels={RETIRING: timestamp(NOW - 60), ENDED: timestamp(NOW - 1)})
-    wishes = {"db": Wish(do=Do.ROLLBACK, at="t", to=1)}
+    wishes = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
     plan = plan_for([over, generation_secret(2)], "db_v2", wishes=wishes)
     assert "CredentialEnded" in refused(plan)
     assert "`vault-bridge rotate db` makes a new one" in refused(plan)
@@ -437,7 +445,7 @@ def test_nobody_goes_back_to_a_credential_that_is_over() -> None:
 
 
 def test_the_first_generation_is_made_whoever_asks_for_one() -> None:
-    plan = plan_for([], wishes={"db": Wish(do=Do.ROTATE, at="t")})
+    plan = plan_for([], wishes={"db": OperatorRequest(do=Do.ROTATE, at="t")})
     assert minted(plan) == (1, Reason.NEW_GENERATION)
     assert actions_of(plan, NoteState) == []
 
@@ -474,7 +482,7 @@ def test_a_credential_that_somebody_wants_replaced_during_a_pause_is_held() -> N
     assert quiet.holds == ()
     (lease,) = quiet.conditions[0].leases
     assert (lease.next, lease.next_at) != ("a new generation is made after the pause", None)
-    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=1, why="it leaked")}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1, why="it leaked")}
     plan = plan_for([generation_secret(1)], "db_v1", pauses=paused, wishes=wishes)
     (hold,) = plan.holds
     assert hold.reason == Reason.PAUSED

@@ -9,7 +9,16 @@ import pytest
 
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.actions import (
+from bridge.model.configuration.desired import (
+    Content,
+    Desired,
+    DesiredSecret,
+    FileFields,
+    Format,
+    LeaseRules,
+)
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.cycle.actions import (
     Annotate,
     MintGeneration,
     NoteState,
@@ -18,20 +27,18 @@ from bridge.model.actions import (
     Tend,
     TendGeneration,
 )
-from bridge.model.desired import Content, Desired, DesiredSecret, FileFields, Format, LeaseRules
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLE, labels_of
-from bridge.model.leased import StaticDocument, StaticRole
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, KvVersion, Unreadable
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import StaticDocument, StaticRole
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, KvVersion, Unreadable
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLE, labels_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
@@ -102,7 +109,9 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
     assert mints(planned(seen, due)) == [("b", True, Reason.ROTATION_DUE)]
     asked = replace(
         seen,
-        swarm=replace(seen.swarm, wishes={"db": Wish(do=Do.ROTATE, at="t", why="it leaked", to=1)}),
+        swarm=replace(
+            seen.swarm, wishes={"db": OperatorRequest(do=Do.ROTATE, at="t", why="it leaked", to=1)}
+        ),
     )
     (action,) = actions_of(planned(asked), MintGeneration)
     assert (action.role, action.rotate) == ("b", True)
@@ -113,9 +122,9 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
 @pytest.mark.parametrize("by", [By.OPERATOR, By.SUSPECT])
 def test_the_idle_role_is_next_where_the_newest_is_set_aside(by: By, on: str, role: str) -> None:
     newest = password(2, "b", 100.0, good=False)
-    mark = {aside_label(): SetAside(by, timestamp(NOW - 50), "").write()}
+    mark = {aside_label(): Quarantine(by, timestamp(NOW - 50), "").write()}
     secrets = password(1, "a", DAY), replace(newest, labels={**newest.labels, **mark})
-    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=2)}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
     seen = world({"a": DAY, "b": 100.0}, *secrets, on=on, wishes=wishes)
     assert mints(planned(seen)) == [(role, True, Reason.ROTATION_ASKED)]
 
@@ -170,7 +179,10 @@ def test_a_role_that_is_alone_is_rotated_while_it_is_used() -> None:
     by_vault = world({"a": 5.0}, old, on="db_v1")
     assert mints(planned(by_vault, alone)) == [("a", False, Reason.ROTATION_DUE)]
     seen = world(
-        {"a": DAY}, old, on="db_v1", wishes={"db": Wish(do=Do.ROTATE, at="t", why="", to=1)}
+        {"a": DAY},
+        old,
+        on="db_v1",
+        wishes={"db": OperatorRequest(do=Do.ROTATE, at="t", why="", to=1)},
     )
     assert mints(planned(seen, alone)) == [("a", True, Reason.ROTATION_ASKED)]
 
@@ -241,10 +253,10 @@ def test_a_password_that_was_there_before_asks_for_no_other_one() -> None:
 
 
 def test_a_password_is_made_anew_by_its_role_and_not_by_resync() -> None:
-    wish = Wish(do=Do.RESYNC, at="t", shape=Content(format=Format.JSON).shape)
+    wish = OperatorRequest(do=Do.RESYNC, at="t", shape=Content(format=Format.JSON).shape)
     seen = world({"a": DAY, "b": DAY}, password(1, "a", DAY), on="db_v1", wishes={"db": wish})
     (note,) = actions_of(planned(seen), NoteState)
-    refused = Wish.read(note.put["vault-bridge.wish.db"])
+    refused = OperatorRequest.read(note.put["vault-bridge.wish.db"])
     assert refused is not None
     assert "and revoking it rotates its static role" in refused.refused
 
@@ -256,7 +268,7 @@ def test_a_password_that_a_renamed_secret_took_over_is_not_rotated_away(retiring
     taken = password(1, "a", DAY, name="ledger")
     desired = configured()
     desired = replace(desired, secrets=(replace(desired.secrets[0], name="ledger"),))
-    forget = {"db": Wish(do=Do.FORGET, at=timestamp(NOW))}
+    forget = {"db": OperatorRequest(do=Do.FORGET, at=timestamp(NOW))}
     seen = world({"a": DAY, "b": DAY}, former, taken, on="ledger_v1", wishes=forget)
     plan = planned(seen, desired)
     assert steps(plan) == []

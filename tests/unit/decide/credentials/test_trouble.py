@@ -7,8 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from bridge.decide.cycle import decide
-from bridge.model.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Desired,
     DesiredSecret,
@@ -17,22 +16,23 @@ from bridge.model.desired import (
     LeaseRules,
     Rollout,
 )
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.labels import labels_of
-from bridge.model.leased import Fate, GenerationView, Gone, Life, RoleDocument, lease_labels
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
-from bridge.model.service import Service, Task
-from bridge.model.set_aside import By, SetAside
-from bridge.model.swarm_view import SwarmView
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import VaultView
-from bridge.model.window import Window
-from bridge.model.wishes import Do, Pause, Wish
-from bridge.model.world import World
-from bridge.report.render import current_names
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Fate, GenerationView, Gone, Life, RoleDocument, lease_labels
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import labels_of
+from bridge.report.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import NOW, desired_of, service_of, task_of
 
@@ -134,7 +134,7 @@ def retired(plan: Plan) -> list[str]:
 def aside(by: By, place: str = "", since: float = NOW - HOUR) -> dict[str, str]:
     """Return the label that sets a generation aside."""
     key = f"aside.{place}" if place else "aside"
-    return {key: SetAside(by, timestamp(since), "because").write()}
+    return {key: Quarantine(by, timestamp(since), "because").write()}
 
 
 def test_a_newest_generation_that_vanished_is_replaced_though_an_older_one_is_alive() -> None:
@@ -150,7 +150,7 @@ def test_what_is_revoked_first_is_replaced_at_once_though_an_older_one_is_alive(
     """Its services have a credential no more, so no window holds that up."""
     secrets = [generation(1, GOOD), generation(2, GOOD, {"retiring": "t", "at_once": "first"})]
     api, late = service_of("api", "db_v2"), service_of("late", "db_v1")
-    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=2, at_once=True, first=True)}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2, at_once=True, first=True)}
     seen = world(secrets, [api, late], {"db_v2": Gone()}, wishes=wishes)
     planned = decide(configured(leased("api", "late"), rollout=CLOSED), seen, Memory(), NOW)
     assert minted(planned) == ["db_v3"]
@@ -185,7 +185,7 @@ def test_so_it_is_where_there_is_no_way_back_any_more() -> None:
 def test_after_a_rollback_an_operator_may_ask_for_a_new_generation() -> None:
     """What was gone back from stays alive, and does not keep the change open for that."""
     secrets = [generation(1, GOOD), generation(2, GOOD, BACK)]
-    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=2)}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
     seen = world(secrets, [service_of("api", "db_v1")], wishes=wishes)
     assert minted(decide(configured(leased("api")), seen, Memory(), NOW)) == ["db_v3"]
 
@@ -199,7 +199,7 @@ def test_after_a_rollback_no_rule_makes_a_new_generation() -> None:
 def test_what_services_go_back_to_is_not_ended_before_they_are_there() -> None:
     """I4: an operator's word, or the mark that it left, comes while nothing uses it any more."""
     api = service_of("api", "db_v2")
-    wishes = {"db": Wish(do=Do.ROLLBACK, at="t", to=1)}
+    wishes = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
     asked = world([generation(1, GOOD), generation(2, GOOD)], [api], wishes=wishes)
     assert retired(decide(configured(leased("api")), asked, Memory(), NOW)) == []
     marked = world([generation(1, GOOD), generation(2, GOOD, BACK)], [api])
@@ -263,7 +263,7 @@ def test_a_renewal_that_might_cut_a_lease_is_left_out() -> None:
 def test_a_wish_that_is_noted_is_not_noted_again_and_again() -> None:
     """While nothing can be made, the one in use has its mark of before."""
     pauses = {"db": Pause("t", "not now")}
-    wishes = {"db": Wish(do=Do.ROTATE, at="t", to=1, at_once=True)}
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1, at_once=True)}
     for how in ("now", "first"):
         secret = generation(1, GOOD, {"retiring": "t", "at_once": how})
         seen = world([secret], [service_of("api", "db_v1")], wishes=wishes, pauses=pauses)

@@ -10,19 +10,18 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.model.actions import Annotate, RollService
-from bridge.model.desired import Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ENDED, RETIRING
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.spec import swapped
-from bridge.model.timestamps import timestamp
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.swarm.spec import swapped
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ENDED, RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -61,13 +60,13 @@ def rolled(service: str, *before: str, **more: Any) -> dict[str, str]:
 def aside(by: By, service: str = "", **more: Any) -> dict[str, str]:
     """Return the label of a mark."""
     place = f".id-{service}" if service else ""
-    return {f"vault-bridge.aside{place}": SetAside(by, "t", "died", **more).write()}
+    return {f"vault-bridge.aside{place}": Quarantine(by, "t", "died", **more).write()}
 
 
-def marks(plan: Plan) -> dict[tuple[str, str], SetAside]:
+def marks(plan: Plan) -> dict[tuple[str, str], Quarantine]:
     """Return the marks that a plan writes, by Docker secret and place."""
     return {
-        (action.docker_name, key.removeprefix("vault-bridge.aside")): SetAside.read(value)
+        (action.docker_name, key.removeprefix("vault-bridge.aside")): Quarantine.read(value)
         for chain in plan.chains
         for action in chain
         if isinstance(action, Annotate)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from bridge.model.conditions import Condition
-from bridge.model.labels import UNUSED
+from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import RollRecord
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from bridge.model.actions import Annotate
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Task
+from bridge.model.swarm.service import Task
 from tests.support.builders import (
     NOW,
     actions_of,

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import RollService
-from bridge.model.desired import Rollout
-from bridge.model.memory import Memory
+from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.vault_view import Unreadable
-from bridge.model.window import Window
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.vault.view import Unreadable
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -64,7 +64,7 @@ def test_what_a_stack_deploy_took_away_comes_back_soon() -> None:
 
 def test_retry_drops_the_record_that_holds_it() -> None:
     world = moved_away()
-    wish = {"db": Wish(do=Do.RETRY, at="t")}
+    wish = {"db": OperatorRequest(do=Do.RETRY, at="t")}
     plan = plan_of(desired_of("api"), replace(world, swarm=replace(world.swarm, wishes=wish)))
     dropped = [getattr(action, "drop", None) for chain in plan.chains for action in chain]
     assert frozenset(ROLLED) in dropped

@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.services.files import files_of
-from bridge.model.actions import RollService
-from bridge.model.desired import Desired, FileFields, Mapping
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired, FileFields, Mapping
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.service import Reference
-from bridge.model.spec import Swap, moved
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.service import Reference
+from bridge.model.swarm.spec import Swap, moved
 from tests.support.builders import (
     actions_of,
     desired_of,

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate, WakeUpdater
-from bridge.model.labels import ROLL
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import Annotate, WakeUpdater
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task, UpdateState
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     after,
     desired_of,

@@ -8,17 +8,16 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.remember import remember
-from bridge.model.actions import Annotate, CreateSecret, RollService
-from bridge.model.desired import Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.memory import Memory, Outcome, Result
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
+from bridge.model.cycle.memory import Memory, Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Kind, UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.window import Window
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.swarm.service import Kind, UpdateState
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -231,7 +230,7 @@ def test_nothing_newer_goes_to_services_under_way_while_they_are_too_many(
 def test_what_goes_back_does_not_wait_until_enough_have_come_to_rest() -> None:
     """An operator sets another version of a service aside, which is on its way already."""
     aside = {
-        "vault-bridge.aside": SetAside(By.OPERATOR, "2026-11-20T00:00:00Z", "it leaks").write()
+        "vault-bridge.aside": Quarantine(By.OPERATOR, "2026-11-20T00:00:00Z", "it leaks").write()
     }
     keys = [
         secret_of(1, name="key", path=OTHER, labels=GOOD),
@@ -371,7 +370,7 @@ def test_a_roll_that_the_engine_gave_up_is_set_aside_and_not_tried_again(
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=open_roll("api"))]
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [service]))
     (note,) = notes(plan)
-    assert SetAside.read(note.put["vault-bridge.aside.id-api"]).by == By.FAILURE
+    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == By.FAILURE
     assert not rolls(plan)
 
     marked = secret_of(2, labels={**open_roll("api"), **note.put})
@@ -414,7 +413,7 @@ def test_no_new_good_task_for_the_time_out_is_a_failure() -> None:
 
 def test_a_version_that_failed_for_one_service_is_not_begun_with_another() -> None:
     """The others wait (``FailedElsewhere``) until a newer version or somebody's word."""
-    aside = SetAside(By.FAILURE, "t", "died").write()
+    aside = Quarantine(By.FAILURE, "t", "died").write()
     world = world_of(
         document(2),
         [secret_of(1), secret_of(2, labels={"vault-bridge.aside.id-a": aside})],
@@ -480,7 +479,7 @@ def test_an_operator_s_rollback_by_hand_is_respected() -> None:
     )
     plan = plan_of(desired_of("api"), world)
     assert not rolls(plan)
-    mark = SetAside.read(notes(plan)[0].put["vault-bridge.aside.id-api"])
+    mark = Quarantine.read(notes(plan)[0].put["vault-bridge.aside.id-api"])
     assert mark.by == By.OPERATOR
 
 
@@ -675,7 +674,7 @@ def test_outside_its_windows_nothing_begins_until_the_next_one_opens() -> None:
     assert plan.wake_at is not None
     assert plan.wake_at <= opening
     assert rolls(plan_of(desired, world, now=opening)) == ["api"]
-    failed = {"vault-bridge.aside.id-api": SetAside(By.FAILURE, "t", "died").write()}
+    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
     back = world_of(
         document(2),
         [secret_of(1, labels=GOOD), secret_of(2, labels=failed)],

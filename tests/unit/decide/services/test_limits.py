@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import NoteState, RollService
-from bridge.model.desired import Desired, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ROLL
-from bridge.model.leased import Gone
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.cycle.actions import NoteState, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.swarm_view import SwarmView
-from bridge.model.wishes import Approval, read_approvals
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Gone
+from bridge.model.stored.requests import Approval, read_approvals
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

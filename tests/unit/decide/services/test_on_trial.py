@@ -7,17 +7,16 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate, CreateSecret, RollService
-from bridge.model.desired import Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import AT_ONCE
-from bridge.model.leased import END_NOW
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.wishes import Pause
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import END_NOW
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.requests import Pause
+from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.labels import AT_ONCE
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     LIVES,
@@ -57,7 +56,7 @@ def rolled(*before: str, back: bool = False, index: int = 10, done: str = "") ->
 def aside(by: By, *, everywhere: bool = False, **more: Any) -> dict[str, str]:
     """Return the label of a mark."""
     place = "" if everywhere else ".id-api"
-    return {f"vault-bridge.aside{place}": SetAside(by, "t", "it died", **more).write()}
+    return {f"vault-bridge.aside{place}": Quarantine(by, "t", "it died", **more).write()}
 
 
 def versions(name: str, *labels: dict[str, str]) -> list[DockerSecret]:
@@ -159,7 +158,7 @@ def test_what_swarm_rolled_back_is_a_suspect_where_it_left_another_on_trial(
     db, key = versions("db", GOOD, stays), versions("key", GOOD, {**rolled("key_v1"), **mark})
     plan = plan_for(db, key, "db_v2", "key_v1", update=UpdateState.ROLLBACK_COMPLETED)
     (note,) = (note for note in actions_of(plan, Annotate) if note.docker_name == "key_v2")
-    assert SetAside.read(note.put["vault-bridge.aside.id-api"]).by == by
+    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == by
 
 
 # --- where what an operator went back to fails ----------------------------------------------------

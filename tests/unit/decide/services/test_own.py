@@ -8,17 +8,17 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate, RollService, action_key
-from bridge.model.desired import Rollout
-from bridge.model.labels import GOOD, ROLL
-from bridge.model.memory import Backoff, Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import Annotate, RollService, action_key
+from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.timestamps import timestamp
-from bridge.model.vault_view import KvDocument, Unreadable
-from bridge.model.world import World
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.labels import GOOD, ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import RollService
-from bridge.model.labels import ASKED, GOOD
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.wishes import Do, Pause, Wish
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.versions.labels import ASKED, GOOD
 from tests.support.builders import (
     BORN,
     actions_of,
@@ -36,7 +36,7 @@ def _plan(on: str, labels: dict[str, str], paused: str | None = "") -> Plan:
 
 
 def _aside(by: By, place: str = "") -> dict[str, str]:
-    return {aside_label(place): SetAside(by, LATER, "it failed").write()}
+    return {aside_label(place): Quarantine(by, LATER, "it failed").write()}
 
 
 def _rolls(plan: Plan) -> list[str]:
@@ -56,7 +56,7 @@ def test_no_service_stays_on_what_it_fails_on(by: By, paused: str | None) -> Non
 
 @pytest.mark.parametrize(("at", "rolls"), [(EARLIER, []), (PAUSED, ["db_v1"]), (LATER, ["db_v1"])])
 def test_of_a_pause_and_a_rollback_the_later_one_counts(at: str, rolls: list[str]) -> None:
-    asked = {ASKED: Wish(do=Do.ROLLBACK, at=at, to=1).write()}
+    asked = {ASKED: OperatorRequest(do=Do.ROLLBACK, at=at, to=1).write()}
     assert _rolls(_plan("db_v2", _aside(By.OPERATOR) | asked)) == rolls
 
 

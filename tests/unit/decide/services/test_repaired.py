@@ -6,12 +6,11 @@ import json
 
 import pytest
 
-from bridge.model.actions import Annotate, RollService
-from bridge.model.labels import ROLL
-from bridge.model.plan import Plan
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside, aside_label
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     actions_of,
     desired_of,
@@ -26,7 +25,7 @@ GOOD = {"vault-bridge.good": "2026-11-20T00:00:00Z"}
 LABEL = f"{ROLL}id-api"
 ROLLED = {LABEL: RollRecord(before=(), index=1, at="t", done="t").write()}
 REPAIRED = {LABEL: '{"at": "t", "done": "t", "repairs": true}'}
-BY_HAND = {aside_label("id-api"): SetAside(By.OPERATOR, "t", "by hand").write()}
+BY_HAND = {aside_label("id-api"): Quarantine(By.OPERATOR, "t", "by hand").write()}
 DONE = UpdateState.ROLLBACK_COMPLETED
 
 

@@ -9,16 +9,14 @@ from typing import Any
 import pytest
 
 from bridge.decide.services.unstarted import swarmed_back
-from bridge.model.actions import Annotate, MintGeneration, RollService
-from bridge.model.blocked import Blocked
-from bridge.model.desired import FileFields, Rollout
-from bridge.model.labels import ASIDE, BLOCKED, GOOD, ROLL
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import FileFields, Rollout
+from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task, UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.timestamps import timestamp
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ASIDE, BLOCKED, GOOD, ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -419,7 +417,7 @@ def test_a_mark_that_somebody_damaged_is_none() -> None:
 
 def test_what_is_set_aside_is_not_tried_again_for_having_been_blocked() -> None:
     """I11."""
-    failed = {f"{ASIDE}.id-api": SetAside(By.FAILURE, "t", "died").write()}
+    failed = {f"{ASIDE}.id-api": Quarantine(By.FAILURE, "t", "died").write()}
     plan = back(mark(9999.0), failed)
     assert not actions_of(plan, RollService)
     assert plan.conditions[0].reason == Reason.ROLL_FAILED

@@ -7,17 +7,17 @@ from dataclasses import replace
 from typing import Any
 
 from bridge.decide.remember import remember
-from bridge.model.actions import Annotate, RemoveSecret, RollService
-from bridge.model.desired import Desired, Retain, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import ASIDE, GOOD, ROLL
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired, Retain, Rollout
+from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service, Task
-from bridge.model.world import World
-from bridge.report.one_secret import standing
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import Service, Task
+from bridge.model.versions.labels import ASIDE, GOOD, ROLL
+from bridge.report.status.one_secret import standing
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import Annotate
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
-from bridge.model.probe import Probe, Verification, Verified
+from bridge.model.configuration.probe import Probe, Verification, Verified
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.world import World
 from tests.support.builders import (
     NOW,
     actions_of,

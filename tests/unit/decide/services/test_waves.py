@@ -9,17 +9,15 @@ from typing import Any
 import pytest
 
 from bridge.check.swarm import check_waves
-from bridge.decide.ahead import foresee
-from bridge.model.actions import RollService
-from bridge.model.desired import Rollout
-from bridge.model.memory import Memory
-from bridge.model.plan import Plan
+from bridge.decide.forecast import foresee
+from bridge.model.configuration.desired import Rollout, Waves, wave_of
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.waves import Waves, wave_of
-from bridge.model.wishes import Approval
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.requests import Approval
+from bridge.model.swarm.service import UpdateState
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -162,7 +160,7 @@ def test_a_plan_promises_no_roll_behind_a_wave_that_cannot_go_on() -> None:
 @pytest.mark.parametrize("by", list(By))
 def test_a_version_that_the_canary_has_left_goes_to_nobody_else(by: By) -> None:
     """Whoever is to blame: it has not proved itself."""
-    mark = {"vault-bridge.aside.id-worker": SetAside(by, "2026-11-03T00:00:00Z", "why").write()}
+    mark = {"vault-bridge.aside.id-worker": Quarantine(by, "2026-11-03T00:00:00Z", "why").write()}
     plan = in_waves(ALL, mark)
     others = {name: what for name, what in reasons(plan).items() if name != "worker"}
     assert "api" not in rolls(plan)

@@ -5,17 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from bridge.model.actions import Annotate, CreateSecret, NoteState, RemoveSecret, RollService
-from bridge.model.adopted import Adopted
-from bridge.model.desired import Desired
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import UNUSED
-from bridge.model.mirror import Mirror
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import Annotate, CreateSecret, NoteState, RemoveSecret, RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.service import Service
-from bridge.model.wishes import Do, Wish
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.versions.adopted import Adopted
+from bridge.model.versions.labels import UNUSED
 from tests.support.builders import (
     actions_of,
     created,
@@ -40,8 +40,8 @@ def by_hand(*numbers: int) -> list[DockerSecret]:
 
 def wish(adopts: tuple[Adopted, ...] = ADOPTS) -> dict[str, Any]:
     """Return what the state config has."""
-    asked = Wish(do=Do.ADOPT, at=LATE, adopts=adopts)
-    assert Wish.read(asked.write()) == asked
+    asked = OperatorRequest(do=Do.ADOPT, at=LATE, adopts=adopts)
+    assert OperatorRequest.read(asked.write()) == asked
     return {"wishes": {"db": asked}}
 
 
@@ -103,7 +103,7 @@ def test_what_only_the_swarm_has_is_never_removed() -> None:
     after = carried_out(world, plan_of(desired, world))
     newer = replace(after, vault=world_of(document(5)).vault)
     assert not actions_of(plan_of(desired, newer), RemoveSecret)
-    forget = {"db": Wish(do=Do.FORGET, at=LATE)}
+    forget = {"db": OperatorRequest(do=Do.FORGET, at=LATE)}
     gone = replace(after, swarm=replace(after.swarm, wishes=forget, services=(), tasks=()))
     plan = plan_of(replace(desired, secrets=()), gone)
     assert [action.docker_name for action in actions_of(plan, RemoveSecret)] == ["db_v3"]
@@ -140,7 +140,7 @@ def test_it_waits_for_a_configuration_that_has_the_name() -> None:
 def test_a_mirror_reads_what_was_adopted() -> None:
     desired, world = scene(service_of("api", "db_v3"))
     (secret, *_) = carried_out(world, plan_of(desired, world)).swarm.secrets
-    mirror = Mirror.read(secret)
+    mirror = SecretVersion.read(secret)
     assert mirror
     assert (mirror.adopted, mirror.identity.by_hand, bool(mirror.good)) == (LATE, True, True)
     assert mirror.ours_since > mirror.created

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate, MintGeneration
-from bridge.model.labels import GOOD, ROLL
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import Annotate, MintGeneration
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import START_FAILED, Service, Task, UpdateState
-from bridge.model.timestamps import timestamp
-from bridge.model.wishes import Do, Wish
+from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import START_FAILED, Service, Task, UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import GOOD, ROLL
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -120,7 +120,7 @@ def test_an_update_repairs_nothing_before_it_has_finished(update: UpdateState) -
 def test_a_service_that_fails_keeps_no_newer_version_away() -> None:
     """Neither one from Vault, nor a credential that an operator asks for: they may be the cure."""
     crashes = [ended(60), ended(20)]
-    wish = Wish(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
+    wish = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
     (made,) = actions_of(plan_for(*crashes, wishes={"db": wish}), MintGeneration)
     assert made.version == 3
     secrets = [secret_of(1), secret_of(2, labels=DONE), secret_of(3)]
@@ -134,7 +134,7 @@ def test_a_credential_is_replaced_that_a_service_was_deployed_with_and_fails_on(
 ) -> None:
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     tasks = [ended(60), ended(20), now()] if fails else [now()]
-    wish = Wish(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
+    wish = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 1), to=2)
     world = leased_world(secrets, [API], tasks=tasks, wishes={"db": wish})
     plan = plan_of(desired_of(secrets=[leased("api")]), world)
     assert bool(actions_of(plan, MintGeneration)) == fails

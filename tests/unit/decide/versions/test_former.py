@@ -3,23 +3,25 @@ from __future__ import annotations
 import pytest
 
 from bridge.decide.versions.former import former_of
-from bridge.model.labels import FAILED, GOOD
-from bridge.model.mirror import Mirror
-from bridge.model.set_aside import By, SetAside, aside_label
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.labels import FAILED, GOOD
 from tests.support.builders import secret_of
 
 AT = "2026-11-01T00:00:00Z"
 
 
-def _mirror(version: int, service: str | None = None, by: By = By.FAILURE) -> Mirror:
-    labels = {} if service is None else {aside_label(service): SetAside(by, AT, "why").write()}
-    found = Mirror.read(secret_of(version, labels=labels))
+def _mirror(version: int, service: str | None = None, by: By = By.FAILURE) -> SecretVersion:
+    labels = {} if service is None else {aside_label(service): Quarantine(by, AT, "why").write()}
+    found = SecretVersion.read(secret_of(version, labels=labels))
     assert found
     return found
 
 
-def _retried(version: int, good: str = "") -> Mirror:
-    found = Mirror.read(secret_of(version, labels={FAILED: AT} | ({GOOD: good} if good else {})))
+def _retried(version: int, good: str = "") -> SecretVersion:
+    found = SecretVersion.read(
+        secret_of(version, labels={FAILED: AT} | ({GOOD: good} if good else {}))
+    )
     assert found
     return found
 
@@ -43,7 +45,7 @@ NEWEST = _mirror(5)
     ],
 )
 def test_it_is_never_one_that_a_service_failed_on(
-    earlier: list[Mirror], expected: int | None
+    earlier: list[SecretVersion], expected: int | None
 ) -> None:
     found = former_of([NEWEST, *earlier])
     assert (found.identity.version if found else None) == expected

@@ -7,12 +7,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.versions.marks import gone_marks
-from bridge.model.actions import Annotate
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.set_aside import By, SetAside
-from bridge.model.swarm_view import SwarmView, Unread
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.swarm.view import SwarmView, Unread
 from tests.support.builders import (
     desired_of,
     document,
@@ -27,7 +26,7 @@ from tests.unit.decide.services.test_judge import GOOD, open_roll
 DONE = RollRecord(
     before=(), index=5, at="2026-11-03T00:00:00Z", done="2026-11-03T00:01:00Z"
 ).write()
-ASIDE = SetAside(By.FAILURE, "2026-11-03T00:00:00Z", "died").write()
+ASIDE = Quarantine(By.FAILURE, "2026-11-03T00:00:00Z", "died").write()
 
 
 def dropped(plan: Plan) -> list[tuple[str, set[str]]]:

@@ -7,25 +7,24 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate, NoteState, RemoveSecret, RollService
-from bridge.model.desired import FileFields
-from bridge.model.labels import ASKED
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import FileFields
+from bridge.model.cycle.actions import Annotate, NoteState, RemoveSecret, RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Kind, UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.vault_view import KvDocument
-from bridge.model.wishes import (
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.requests import (
     Do,
     FieldsWish,
+    OperatorRequest,
     Pause,
-    Wish,
     pause_label,
     read_fields,
     read_pauses,
     read_wishes,
 )
+from bridge.model.swarm.service import Kind, UpdateState
+from bridge.model.vault.view import KvDocument
+from bridge.model.versions.labels import ASKED
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -39,8 +38,8 @@ from tests.support.builders import (
 )
 
 GOOD = {"vault-bridge.good": "t"}
-OPERATOR = {"vault-bridge.aside": SetAside(By.OPERATOR, "t", "because").write()}
-FAILED = {"vault-bridge.aside.id-api": SetAside(By.FAILURE, "t", "died").write()}
+OPERATOR = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "because").write()}
+FAILED = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
 
 
 def plan(
@@ -54,7 +53,7 @@ def plan(
 
 def wish(do: Do, **more: Any) -> dict[str, Any]:
     """Return what the state config has."""
-    return {"wishes": {"db": Wish(do=do, at="t", **more)}}
+    return {"wishes": {"db": OperatorRequest(do=do, at="t", **more)}}
 
 
 def actions(planned: Plan) -> list[Any]:
@@ -99,7 +98,7 @@ def test_a_command_stays_noted_until_every_service_has_followed_it(
     done = {"vault-bridge.roll.id-api": '{"at": "t", "done": "t"}'}
     planned = plan({}, done | labels, on=on, **wish(do, to=1, by="alice@desk"))
     put = next(a.put for a in planned.chains[0] if isinstance(a, Annotate))
-    noted = Wish.read(put[ASKED])
+    noted = OperatorRequest.read(put[ASKED])
     assert noted
     assert (noted.do, noted.by) == (do, "alice@desk")
     after = OPERATOR if do == Do.ROLLBACK else {}
@@ -116,7 +115,7 @@ def test_a_command_stays_noted_until_every_service_has_followed_it(
 
 def test_who_followed_a_command_and_was_moved_away_since_does_not_follow_it_again() -> None:
     """Else the evidence blames the operator for that, while others have yet to follow."""
-    asked = Wish(do=Do.RETRY, at="2026-11-05T00:00:00Z", by="alice@desk").write()
+    asked = OperatorRequest(do=Do.RETRY, at="2026-11-05T00:00:00Z", by="alice@desk").write()
     for day, reason in (("04", Reason.WISHED), ("06", Reason.DRIFTED)):
         done = f'{{"at": "t", "done": "2026-11-{day}T00:00:00Z"}}'
         planned = plan({}, {ASKED: asked, "vault-bridge.roll.id-api": done}, on="db_v1")
@@ -163,7 +162,7 @@ def test_what_cannot_be_done_is_refused_and_the_reason_kept(
 ) -> None:
     planned = plan({}, {}, {}, vault=vault, **wished)
     (note,) = [a for a in actions(planned) if isinstance(a, NoteState)]
-    refused = Wish.read(note.put["vault-bridge.wish.db"])
+    refused = OperatorRequest.read(note.put["vault-bridge.wish.db"])
     assert refused
     assert words in refused.refused
     after = plan({}, {}, {}, vault=vault, wishes={"db": refused})
@@ -192,7 +191,7 @@ def test_retry_and_resume_each_end_a_rollback_from_a_version_that_failed() -> No
 
 def test_that_a_version_failed_stays_noted_when_its_mark_goes() -> None:
     """So that no rollback leads to it before it has proved good."""
-    everywhere = {"vault-bridge.aside": SetAside(By.FAILURE, "t", "died").write()}
+    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "died").write()}
     for labels, wished in (
         (FAILED, wish(Do.RETRY)),
         (everywhere, wish(Do.ROLLBACK, to=1)),
@@ -206,11 +205,11 @@ def test_that_a_version_failed_stays_noted_when_its_mark_goes() -> None:
 
 
 def test_a_command_that_is_carried_out_gives_way_to_the_next() -> None:
-    rotate = Wish(do=Do.RESYNC, at="t")
+    rotate = OperatorRequest(do=Do.RESYNC, at="t")
     planned = plan({}, FAILED, on="db_v1", **wish(Do.RETRY, then=(rotate,)))
     note, done = planned.chains[0]
     assert isinstance(note, Annotate)
-    assert Wish.read(note.put[ASKED]) == Wish(do=Do.RETRY, at="t")
+    assert OperatorRequest.read(note.put[ASKED]) == OperatorRequest(do=Do.RETRY, at="t")
     assert isinstance(done, NoteState)
     assert read_wishes(done.put) == {"db": rotate}
     assert done.drop.keys() == done.put.keys()  # it is replaced if it is still the same
@@ -248,7 +247,7 @@ def test_the_state_is_made_before_the_first_mirror() -> None:
 
 
 def test_forget_removes_what_nothing_refers_to_and_ends_when_all_is_gone() -> None:
-    forget: dict[str, Any] = {"wishes": {"old": Wish(do=Do.FORGET, at="t")}}
+    forget: dict[str, Any] = {"wishes": {"old": OperatorRequest(do=Do.FORGET, at="t")}}
     secrets = [secret_of(n, name="old") for n in (1, 2)]
     service = service_of("api", "old_v2")
     desired = desired_of(secrets=[wanted("db")])
@@ -357,7 +356,7 @@ def test_a_damaged_wish_for_file_fields_is_none() -> None:
 def test_a_command_of_a_newer_program_is_answered_once(do: Do) -> None:
     """Its label has more than this one reads, and is compared as it is."""
     text = f'{{"do": "{do}", "at": "t", "newer": 1}}'
-    read = Wish.read(text)
+    read = OperatorRequest.read(text)
     assert read
     (note,) = (a for a in actions(plan({}, wishes={"db": read})) if isinstance(a, NoteState))
     assert note.drop == {"vault-bridge.wish.db": text}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.model.conditions import Condition, Hold
-from bridge.model.desired import Desired
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.service import Service
-from bridge.model.timestamps import instant
-from bridge.model.vault_view import Unreadable
+from bridge.model.swarm.service import Service
+from bridge.model.text.times import instant
+from bridge.model.vault.view import Unreadable
 from tests.support.builders import (
     created,
     desired_of,

@@ -5,20 +5,21 @@ from __future__ import annotations
 import pytest
 
 from bridge.decide.versions.pending import cancelled, joined
-from bridge.model.wishes import Do, Wish
+from bridge.model.stored.requests import Do, OperatorRequest
 
 ROLLBACK, RETRY, RESUME, ROTATE, RESYNC, ADOPT = (
-    Wish(do=do, at="t") for do in (Do.ROLLBACK, Do.RETRY, Do.RESUME, Do.ROTATE, Do.RESYNC, Do.ADOPT)
+    OperatorRequest(do=do, at="t")
+    for do in (Do.ROLLBACK, Do.RETRY, Do.RESUME, Do.ROTATE, Do.RESYNC, Do.ADOPT)
 )
 
 
-def _given(*wishes: Wish) -> tuple[list[Do], list[Do]]:
+def _given(*wishes: OperatorRequest) -> tuple[list[Do], list[Do]]:
     """Return what is carried out of some commands, in this order, and what the last one cancels."""
     pending, over = None, []
     for wish in wishes:
         over, pending = list(cancelled(wish, pending)), joined(wish, pending)
     assert pending
-    assert Wish.read(pending.write()) == pending
+    assert OperatorRequest.read(pending.write()) == pending
     done = [pending.do]
     while pending := pending.next:
         done.append(pending.do)
@@ -41,18 +42,18 @@ def _given(*wishes: Wish) -> tuple[list[Do], list[Do]]:
     ],
 )
 def test_the_later_command_wins_and_keeps_what_it_does_not_contradict(
-    wishes: tuple[Wish, ...], done: list[Do], over: list[Do]
+    wishes: tuple[OperatorRequest, ...], done: list[Do], over: list[Do]
 ) -> None:
     assert _given(*wishes) == (done, over)
 
 
 def test_a_command_that_was_refused_leaves_nothing() -> None:
-    refused = Wish(do=Do.ROTATE, at="t", refused="why")
+    refused = OperatorRequest(do=Do.ROTATE, at="t", refused="why")
     assert (joined(RETRY, refused), cancelled(RETRY, refused)) == (RETRY, ())
 
 
 def test_a_leaked_credential_is_ended_first_also_where_rotate_is_repeated() -> None:
-    first = Wish(do=Do.ROTATE, at="t", to=1, at_once=True, first=True)
+    first = OperatorRequest(do=Do.ROTATE, at="t", to=1, at_once=True, first=True)
     for pending in (first, joined(RETRY, first)):
-        again = joined(Wish(do=Do.ROTATE, at="u", to=1), pending)
+        again = joined(OperatorRequest(do=Do.ROTATE, at="u", to=1), pending)
         assert (again.at, again.at_once, again.first) == ("u", True, True)

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import Annotate, RemoveSecret
-from bridge.model.desired import Retain
-from bridge.model.plan import Plan
-from bridge.model.service import Service, Task
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.vault_view import KvDocument
+from bridge.model.configuration.desired import Retain
+from bridge.model.cycle.actions import Annotate, RemoveSecret
+from bridge.model.cycle.plan import Plan
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.swarm.service import Service, Task
+from bridge.model.vault.view import KvDocument
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -135,7 +135,7 @@ def test_another_instance_s_versions_stay() -> None:
 
 
 def _aside(service: str = "", by: By = By.OPERATOR) -> dict[str, str]:
-    return {aside_label(f"id-{service}" if service else ""): SetAside(by, "t", "why").write()}
+    return {aside_label(f"id-{service}" if service else ""): Quarantine(by, "t", "why").write()}
 
 
 def test_the_version_that_an_operator_went_back_to_stays() -> None:

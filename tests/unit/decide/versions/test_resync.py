@@ -8,15 +8,7 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import (
-    Annotate,
-    CreateSecret,
-    MintGeneration,
-    NoteState,
-    RemoveSecret,
-    RollService,
-)
-from bridge.model.desired import (
+from bridge.model.configuration.desired import (
     Content,
     Decode,
     Desired,
@@ -27,19 +19,26 @@ from bridge.model.desired import (
     Retain,
     TrailingNewline,
 )
-from bridge.model.desired import Mapping as ServiceMapping
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import GOOD, REMADE, SHAPE
-from bridge.model.leased import lease_labels
-from bridge.model.memory import Memory
-from bridge.model.names import names_of
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.cycle.actions import (
+    Annotate,
+    CreateSecret,
+    MintGeneration,
+    NoteState,
+    RemoveSecret,
+    RollService,
+)
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.set_aside import By, SetAside
-from bridge.model.vault_view import KvDocument, Unreadable
-from bridge.model.verdicts import Verdict
-from bridge.model.wishes import Do, Wish
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import lease_labels
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.labels import GOOD, REMADE, SHAPE
+from bridge.model.versions.names import names_of
 from tests.support.builders import (
     PATH,
     ROLE,
@@ -60,8 +59,8 @@ from tests.support.builders import (
 )
 
 RAW, JSON = Content(format=Format.RAW, field="password"), Content(format=Format.JSON)
-ASIDE = {"vault-bridge.aside.id-api": SetAside(By.FAILURE, "t", "died").write()}
-OPERATOR = {"vault-bridge.aside": SetAside(By.OPERATOR, "t", "because").write()}
+ASIDE = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "died").write()}
+OPERATOR = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "because").write()}
 AGAIN = names_of("db", identity(3), 1)[0]
 
 
@@ -93,13 +92,17 @@ def plan(
     on: str = "db_v3",
     content: Content = JSON,
     vault: KvDocument | Unreadable | None = None,
-    wished: bool | str | Wish = True,
+    wished: bool | str | OperatorRequest = True,
     memory: Memory = Memory(),
     **more: Any,
 ) -> Plan:
     """Plan for a service that is on one of the secrets, and a wish to make version 3 anew."""
     shape = wished if isinstance(wished, str) else content.shape
-    wish = wished if isinstance(wished, Wish) else Wish(do=Do.RESYNC, at="t", shape=shape)
+    wish = (
+        wished
+        if isinstance(wished, OperatorRequest)
+        else OperatorRequest(do=Do.RESYNC, at="t", shape=shape)
+    )
     wishes = {"db": wish} if wished else {}
     service = service_of("api", references=(reference(on),))
     world = world_of(vault or document(3), secrets, [service], wishes=wishes, **more)
@@ -109,7 +112,7 @@ def plan(
 def refusal(planned: Plan) -> str:
     """Return why the wish was refused just now."""
     (note,) = actions_of(planned, NoteState)
-    wish = Wish.read(note.put["vault-bridge.wish.db"])
+    wish = OperatorRequest.read(note.put["vault-bridge.wish.db"])
     assert wish
     return wish.refused
 
@@ -216,7 +219,7 @@ def test_what_was_made_anew_and_fails_is_left_for_the_former_one() -> None:
 
 def test_a_version_that_failed_in_its_former_content_is_made_anew() -> None:
     """For all services, as with ``on_failure: all``: the mended template is tried."""
-    aside = {"vault-bridge.aside": SetAside(By.FAILURE, "t", "died").write()}
+    aside = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "died").write()}
     planned = plan(made(version=2), made(RAW, 0, aside), on="db_v2")
     (create,) = actions_of(planned, CreateSecret)
     assert create.docker_name == AGAIN
@@ -226,8 +229,8 @@ def test_rollback_names_the_docker_secret_to_go_back_to() -> None:
     """Both are version 3; without a name it is the latest that is well."""
     secrets = (made(version=2), made(), made(JSON, 1))
     for secret, marked in (("db_v3", {AGAIN}), ("", set())):
-        wish = Wish(do=Do.ROLLBACK, at="t", to=3, secret=secret)
-        assert Wish.read(wish.write()) == wish
+        wish = OperatorRequest(do=Do.ROLLBACK, at="t", to=3, secret=secret)
+        assert OperatorRequest.read(wish.write()) == wish
         planned = plan(*secrets, on=AGAIN, wished=wish)
         notes = [n for n in actions_of(planned, Annotate) if n.reason == Reason.SET_ASIDE]
         assert {note.docker_name for note in notes} == marked
@@ -272,7 +275,7 @@ def test_a_version_made_anew_counts_once_for_retain() -> None:
 def test_a_generation_is_rotated_instead() -> None:
     """Vault gives its credential out once; `plan` names the command."""
     secret = generation_secret(1, labels={SHAPE: RAW.shape})
-    wishes = {"db": Wish(do=Do.RESYNC, at="t", shape=JSON.shape)}
+    wishes = {"db": OperatorRequest(do=Do.RESYNC, at="t", shape=JSON.shape)}
     service = service_of("api", "db_v1")
     desired = desired_of(secrets=[leased("api")])
     planned = plan_of(desired, leased_world([secret], [service], wishes=wishes))

@@ -10,21 +10,20 @@ import pytest
 
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
-from bridge.model.actions import Annotate, CreateSecret, RollService
-from bridge.model.desired import Desired
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.identity import Identity
-from bridge.model.labels import UNUSED, labels_of
-from bridge.model.memory import Memory
-from bridge.model.names import names_of
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import UpdateState
-from bridge.model.set_aside import By, SetAside
-from bridge.model.vault_view import KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.verdicts import Verdict
-from bridge.model.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.swarm.service import UpdateState
+from bridge.model.vault.view import KvDocument, KvVersion, Unreadable, VaultView
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import UNUSED, labels_of
+from bridge.model.versions.names import names_of
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     BORN,
@@ -145,7 +144,7 @@ def test_what_was_written_after_a_restore_is_newer_whatever_its_number() -> None
 
 def test_after_a_restore_services_move_to_what_was_written_since() -> None:
     """And stay there while Vault is away: the mark is in the swarm."""
-    mark = {"vault-bridge.aside": SetAside(By.RESTORE, "x", "restored").write()}
+    mark = {"vault-bridge.aside": Quarantine(By.RESTORE, "x", "restored").write()}
     world = _restored(_second_2(1.0))
     four = secret_of(4, labels={**GOOD, **mark})
     for vault in (world.vault, VaultView(as_of=NOW, paths={PATH: AWAY})):
@@ -160,11 +159,11 @@ AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "no answer")
 
 def _failed_since(on: str, **changes: Any) -> Plan:
     """What was written since the restore fails; version 1 is older than what it was well on."""
-    mark = {"vault-bridge.aside": SetAside(By.RESTORE, "x", "restored").write()}
+    mark = {"vault-bridge.aside": Quarantine(By.RESTORE, "x", "restored").write()}
     four = secret_of(4, labels={**GOOD, **mark})
     before = RollRecord(before=(reference("db_v4").write(),), index=10, at="t").write()
     since = _second_2(1.0)
-    failed = {"vault-bridge.aside.id-api": SetAside(By.FAILURE, "x", "died").write()}
+    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "x", "died").write()}
     labels = {**since.labels, "vault-bridge.roll.id-api": before, **failed}
     first = secret_of(1, labels=GOOD)
     world = _restored()
@@ -261,7 +260,7 @@ def test_a_refused_content_is_not_read_again_until_something_changed() -> None:
 
 def test_a_version_set_aside_for_the_name_is_not_given_to_anybody() -> None:
     """I11: the newest version that is not set aside is the target."""
-    aside = SetAside(By.OPERATOR, "t", "why").write()
+    aside = Quarantine(By.OPERATOR, "t", "why").write()
     world = world_of(
         document(2),
         [

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.actions import Annotate, CreateSecret, RemoveSecret, RollService
-from bridge.model.desired import Retain, Rollout
-from bridge.model.docker_secret import DockerSecret
-from bridge.model.labels import GOOD, ROLL, UNUSED
-from bridge.model.plan import Plan
+from bridge.model.configuration.desired import Retain, Rollout
+from bridge.model.cycle.actions import Annotate, CreateSecret, RemoveSecret, RollService
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.roll_record import RollRecord
-from bridge.model.service import Service
-from bridge.model.swarm_view import Unread
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import Unread
+from bridge.model.versions.labels import GOOD, ROLL, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     actions_of,

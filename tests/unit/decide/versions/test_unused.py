@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from bridge.model.actions import Annotate
-from bridge.model.labels import SAME, UNUSED
-from bridge.model.plan import Plan
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
-from bridge.model.service import Service, Task, UpdateState
-from bridge.model.set_aside import By, SetAside, aside_label
-from bridge.model.wishes import Pause
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Pause
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.versions.labels import SAME, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -126,7 +126,7 @@ def test_what_is_used_again_is_taken_back() -> None:
 
 
 def test_what_an_operator_rolled_back_to_is_used_again() -> None:
-    aside = {"vault-bridge.aside": SetAside(By.OPERATOR, "t", "it leaks").write()}
+    aside = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "it leaks").write()}
     back = service_of("api", "db_v1")
     assert _noted(_plan(back, first={UNUSED: "t"}, second=aside)) == [("db_v1", [], [UNUSED])]
 
@@ -134,14 +134,14 @@ def test_what_an_operator_rolled_back_to_is_used_again() -> None:
 @pytest.mark.parametrize("on", [API, OLD], ids=["before-the-roll-back", "after-it"])
 def test_it_is_withdrawn_when_services_go_back_to_it(on: Service) -> None:
     """Whoever retired its value now, as `status` suggested before, would lock them out."""
-    aside = SetAside(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
+    aside = Quarantine(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
     plan = _plan(on, first={UNUSED: "t"}, second={**GOOD, aside_label(): aside})
     assert _noted(plan) == [("db_v1", [], [UNUSED])]
 
 
 def test_only_what_services_went_back_to_is_withdrawn() -> None:
     """Nothing has those before it, as ever."""
-    aside = SetAside(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
+    aside = Quarantine(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
     noted = {**GOOD, UNUSED: "t"}
     secrets = [secret_of(n, labels=noted) for n in (1, 2)]
     secrets.append(secret_of(3, labels={**GOOD, aside_label(): aside}))
@@ -151,7 +151,7 @@ def test_only_what_services_went_back_to_is_withdrawn() -> None:
 
 @pytest.mark.parametrize(
     "labels",
-    [{}, {aside_label("id-api"): SetAside(By.FAILURE, "t", "it crashed").write()}],
+    [{}, {aside_label("id-api"): Quarantine(By.FAILURE, "t", "it crashed").write()}],
     ids=["replaced before it was good", "failed"],
 )
 def test_a_version_that_was_never_good_is_noted_too(labels: dict[str, str]) -> None:
@@ -165,7 +165,7 @@ def test_a_version_that_was_never_good_is_noted_too(labels: dict[str, str]) -> N
 @pytest.mark.parametrize("first", [{}, {UNUSED: "t"}], ids=["new", "noted"])
 @pytest.mark.parametrize(
     ("held", "aside"),
-    [("pw_v1", {}), ("pw_v2", {aside_label(): SetAside(By.OPERATOR, "t", "it leaks").write()})],
+    [("pw_v1", {}), ("pw_v2", {aside_label(): Quarantine(By.OPERATOR, "t", "it leaks").write()})],
     ids=["on-it", "about-to-go-back"],
 )
 def test_another_secret_of_the_path_may_need_the_value(
@@ -196,7 +196,7 @@ def test_no_value_is_called_unused_while_services_fail_on_the_newest() -> None:
     ("other", "withdrawn"),
     [
         ({}, False),
-        ({**GOOD, aside_label("id-api"): SetAside(By.FAILURE, "t", "w").write()}, False),
+        ({**GOOD, aside_label("id-api"): Quarantine(By.FAILURE, "t", "w").write()}, False),
         (None, False),
         (GOOD, True),
     ],

@@ -22,9 +22,9 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from bridge.errors import ContentRefused
+from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.content.payload import render
 from bridge.model.content.template import mistake_in
-from bridge.model.desired import Content, Decode, Format, TrailingNewline
 
 DOTENV = Content(format=Format.DOTENV)
 CANARY = "canary-4711"

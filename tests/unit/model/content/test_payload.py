@@ -12,8 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.errors import ContentRefused
+from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import MAX_BYTES, Concealed, render
-from bridge.model.desired import Content, Format
 
 RAW = Content(format=Format.RAW, field="password")
 JSON = Content(format=Format.JSON)

@@ -1,0 +1,355 @@
+"""Carries out a plan, action by action. Each action first verifies what it depends on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
+from typing import Any, assert_never
+
+from bridge.apply.lease_manager import LeaseManager
+from bridge.apply.removal import Remover
+from bridge.errors import (
+    AnswerLost,
+    BridgeError,
+    Cancelled,
+    ContentRefused,
+    DatabaseUnreachable,
+    LoginRefused,
+    NameTaken,
+    NotFound,
+    NotGranted,
+    OutOfSequence,
+    SwarmRefused,
+    SwarmUnreachable,
+    VaultRefused,
+    VaultUnreachable,
+)
+from bridge.model.content.payload import Concealed, render
+from bridge.model.cycle.actions import (
+    Action,
+    Annotate,
+    Chain,
+    CreateSecret,
+    MintGeneration,
+    NoteState,
+    RemoveSecret,
+    RollService,
+    TendGeneration,
+    WakeUpdater,
+)
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import held_by
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.swarm.fingerprint import fingerprint
+from bridge.model.swarm.spec import swapped
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import REMADE, SAME, SHAPE, WOKEN, origin_of
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.logs import where
+from bridge.servers.label_writes import write_labels
+from bridge.servers.state_config import write_state
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.servers.vault.background import BackgroundWrites, StillRunning
+from bridge.sources.kinds import kind_of
+
+_TRIES = 3
+
+_TOGETHER = 2
+"""Number of records from which they are written together, with one request."""
+
+LONGEST = 10.0
+"""Seconds after which no further action begins."""
+
+MOST_REMOVALS = 100
+"""Most Docker secrets that are removed for one plan."""
+
+
+class Applier:
+    """Carries out plans.
+
+    Args:
+        look: Looks at the swarm again, for actions that need a view from immediately before.
+        fence: Renews the leader's lease; returns whether that was acknowledged.
+        whole: Gives a block that has begun some more time to finish after a stop.
+        tell: Called with each outcome as soon as it is known, before the next action begins.
+        clock: Monotonic seconds.
+        writes: Lets slow writes to Vault continue; a later plan then has their outcomes.
+    """
+
+    def __init__(
+        self,
+        vault: Vault,
+        swarm: Swarm,
+        *,
+        instance: str,
+        look: Callable[[], SwarmView],
+        fence: Callable[[], bool],
+        whole: Callable[[], AbstractContextManager[None]] = nullcontext,
+        tell: Callable[[Outcome], object] = lambda _: None,
+        clock: Callable[[], float] = boot_clock,
+        writes: BackgroundWrites | None = None,
+    ) -> None:
+        self._writes = writes or BackgroundWrites(vault)
+        self._vault = vault
+        self._swarm = swarm
+        self._instance = instance
+        self._look = look
+        self._tell = tell
+        self._clock = clock
+        self._together: dict[str, tuple[Annotate, ...]] = {}
+        self._written: set[int] = set()
+        self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
+        self._custodian = LeaseManager(
+            vault,
+            swarm,
+            instance=instance,
+            look=look,
+            fence=fence,
+            whole=whole,
+            writes=self._writes,
+        )
+
+    def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
+        """Carry out each chain until one of its actions fails; after a stop, begin nothing more.
+
+        If the swarm becomes unreachable, or after ``LONGEST`` seconds, no further action begins.
+        The next cycle follows at once and renews leases first. New credentials come last, since
+        each may have to wait for a database that does not answer, which would delay services that
+        are being rolled back (I8).
+        """
+        outcomes: list[Outcome] = []
+        with suppress(SwarmUnreachable, Cancelled):  # the next look says so, if there is one
+            for outcome in self._outcomes(plan, stopping):
+                outcomes.append(outcome)
+                self._tell(outcome)
+        return tuple(outcomes)
+
+    def _outcomes(self, plan: Plan, stopping: Callable[[], bool]) -> Iterator[Outcome]:
+        # Before the results are taken: the plan was made without knowing them.
+        chains = [chain for chain in plan.chains if not self._is_blocked(chain)]
+        end, removals = self._clock() + LONGEST, 0
+        for action, finish in self._writes.finished():
+            if stopping():
+                return
+            yield self._one(action, finish)
+        self._remover.end_batch()
+        self._together, self._written = _records_by_secret(chains), set()
+        for chain in sorted(chains, key=_makes_credential):
+            if self._clock() >= end:
+                break
+            removals += isinstance(chain[0], RemoveSecret)
+            too_many = isinstance(chain[0], RemoveSecret) and removals > MOST_REMOVALS
+            if not (too_many or self._is_blocked(chain)):
+                yield from self._chain(chain, stopping)
+
+    def _is_blocked(self, chain: Chain) -> bool:
+        return any(map(self._writes.blocks, chain))
+
+    def _chain(self, chain: Chain, stopping: Callable[[], bool]) -> Iterator[Outcome]:
+        for action in chain:
+            if stopping():
+                raise Cancelled("nothing more may be begun")
+            try:
+                outcome = self._one(action, partial(self._do, action))
+            except StillRunning:
+                return
+            yield outcome
+            if outcome.result != Result.DONE:
+                return
+
+    def _one(self, action: Action, do: Callable[[], Outcome]) -> Outcome:
+        try:
+            return do()
+        except (OutOfSequence, NotFound) as error:
+            return Outcome(action, Result.MOVED, str(error))
+        except AnswerLost as error:
+            return Outcome(action, Result.UNKNOWN, str(error))
+        except (SwarmUnreachable, Cancelled, StillRunning):
+            raise
+        except BridgeError as error:
+            return Outcome(action, Result.FAILED, str(error), reason=_reason(error))
+        except Exception as error:  # noqa: BLE001 - one action must not end the others (I8)
+            message = f"unexpected {where(error)}"
+            return Outcome(action, Result.FAILED, message)
+
+    def _do(self, action: Action) -> Outcome:
+        if not isinstance(action, RemoveSecret):
+            self._remover.end_batch()
+        match action:
+            case CreateSecret():
+                return self._create(action)
+            case MintGeneration():
+                return self._custodian.mint(action)
+            case TendGeneration():
+                return self._custodian.tend(action)
+            case Annotate():
+                return self._annotate(action)
+            case RollService():
+                return self._roll(action)
+            case WakeUpdater():
+                return self._wake(action)
+            case RemoveSecret():
+                return self._remover.remove(action)
+            case NoteState():
+                return self._note(action)
+            case _:
+                assert_never(action)
+
+    # --- actions ---------------------------------------------------------------------------------
+
+    def _create(self, action: CreateSecret) -> Outcome:
+        identity = action.identity
+        try:
+            found = kind_of(identity.source).read_version(self._vault, identity)
+            if found is None:
+                message = f"{identity.source} was written again in the meantime"
+                return Outcome(action, Result.MOVED, message)
+            fields, held = held_by(found, action.content.lease)
+            data = render(fields, action.content)
+        except ContentRefused as error:
+            return self._refused(action, Reason(error.reason), error.message)
+        except VaultRefused as error:
+            if error.reason == Reason.VERSION_DELETED:
+                return Outcome(action, Result.MOVED, str(error))
+            raise
+        if action.former and self._swarm.holds(*action.former, data):
+            write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
+            return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
+        labels = {**action.labels, **held, **self._same(action, data)}
+        try:
+            driver = action.content.template_driver
+            self._swarm.create_secret(action.docker_name, data, labels, driver)
+        except NameTaken:
+            return self._compared(action, data)
+        except NotGranted:
+            raise
+        except SwarmRefused as error:
+            return self._refused(action, Reason.SWARM_REFUSED, error.message)
+        return Outcome(action, Result.DONE)
+
+    def _same(self, action: CreateSecret, data: Concealed) -> dict[str, str]:
+        """Return the label that names an earlier version with the same bytes, if there is one.
+
+        So it is where another field of the path was changed.
+        """
+        for secret_id, name in action.earlier:
+            with suppress(SwarmRefused, NotFound):  # it may be gone by now
+                if self._swarm.holds(secret_id, name, data):
+                    return {SAME: secret_id}
+        return {}
+
+    def _compared(self, action: CreateSecret, data: Concealed) -> Outcome:
+        """Return whether the Docker secret that has the name is the one that was to be made."""
+        found = [s for s in self._swarm.secrets() if _same_name(s, action.docker_name)]
+        labels = (found[0]["Spec"].get("Labels") or {}) if found else {}
+        ours = origin_of(labels) == origin_of(action.labels)
+        if not found or not ours or labels.get(REMADE) != action.labels.get(REMADE):
+            # The next look sees who has the name.
+            return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
+        if not self._swarm.holds(found[0]["ID"], action.docker_name, data):
+            message = f"{action.docker_name} exists with this version's labels and other content"
+            return self._refused(action, Reason.CONTENT_DIFFERS, message)
+        return Outcome(action, Result.DONE)
+
+    def _refused(self, action: CreateSecret, reason: Reason, message: str) -> Outcome:
+        verdict = Verdict(action.identity, action.content.shape, reason, message)
+        return Outcome(action, Result.REFUSED, message, verdict)
+
+    def _annotate(self, action: Annotate) -> Outcome:
+        if action.gone and action.gone & {raw["ID"] for raw in self._swarm.services()}:
+            return Outcome(action, Result.MOVED, "a service is there again that was missing")
+        if id(action) not in self._written and not self._recorded_together(action):
+            write_labels(self._swarm, action.secret_id, action.put, action.drop)
+        return Outcome(action, Result.DONE)
+
+    def _recorded_together(self, action: Annotate) -> bool:
+        """Write all records of rolls to a Docker secret with the first of them.
+
+        A record whose update is not sent then is as after a crash: the next cycle sends it, or
+        drops the record. Where they are refused together each is written by itself (I8).
+        """
+        records = self._together.pop(action.secret_id, ())
+        if len(records) < _TOGETHER or not any(record is action for record in records):
+            return False
+        put = {label: text for record in records for label, text in record.put.items()}
+        try:
+            write_labels(self._swarm, action.secret_id, put)
+        except SwarmRefused:
+            return False
+        self._written.update(map(id, records))
+        return True
+
+    def _roll(self, action: RollService) -> Outcome:
+        return self._write_service(action, lambda spec: swapped(spec, action.swaps))
+
+    def _wake(self, action: WakeUpdater) -> Outcome:
+        def change(spec: dict[str, Any]) -> dict[str, Any]:
+            return {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
+
+        return self._write_service(action, change)
+
+    def _write_service(
+        self,
+        action: RollService | WakeUpdater,
+        change: Callable[[dict[str, Any]], dict[str, Any]],
+    ) -> Outcome:
+        """Write the service by compare-and-set; others may write its labels and its scale."""
+        for attempt in range(_TRIES):
+            raw = self._swarm.service(action.service_id)
+            if fingerprint(raw["Spec"]) != action.template:
+                return Outcome(action, Result.MOVED, "the service was changed in the meantime")
+            spec = change(raw["Spec"])
+            if spec == raw["Spec"]:
+                return Outcome(action, Result.MOVED, "the service is there already")
+            try:
+                self._swarm.update_service(action.service_id, raw["Version"]["Index"], spec)
+                break
+            except OutOfSequence:
+                if attempt == _TRIES - 1:
+                    raise
+        return Outcome(action, Result.DONE)
+
+    def _note(self, action: NoteState) -> Outcome:
+        if not write_state(self._swarm, self._instance, action.put, action.drop):
+            return Outcome(action, Result.MOVED, "the state config is another than was seen")
+        return Outcome(action, Result.DONE)
+
+
+def _makes_credential(chain: Chain) -> bool:
+    return isinstance(chain[0], MintGeneration)
+
+
+def _records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
+    """Return what is noted before services are rolled, by the id of the Docker secret."""
+    found: dict[str, tuple[Annotate, ...]] = {}
+    for *before, last in chains:
+        if isinstance(last, RollService):
+            for note in before:
+                if isinstance(note, Annotate) and not (note.drop or note.gone):
+                    found[note.secret_id] = (*found.get(note.secret_id, ()), note)
+    return found
+
+
+def _reason(error: BridgeError) -> Reason:
+    match error:
+        case VaultRefused():
+            return Reason(error.reason)
+        case DatabaseUnreachable():
+            return Reason.DATABASE_UNREACHABLE
+        case VaultUnreachable():
+            return Reason.VAULT_UNREACHABLE
+        case LoginRefused():
+            return Reason.LOGIN_REFUSED
+        case SwarmRefused():
+            return Reason.SWARM_REFUSED
+        case _:
+            return Reason.TRYING_AGAIN
+
+
+def _same_name(raw: dict[str, object], name: str) -> bool:
+    spec = raw.get("Spec")
+    return isinstance(spec, dict) and str(spec.get("Name")).lower() == name.lower()

@@ -1,0 +1,318 @@
+"""Creates, keeps and ends leased credentials. Only the leader does what Vault cannot undo.
+
+Each write that cannot be undone has three steps, in this order:
+
+1. *Look* at the swarm again, and at Vault if needed. Both may take long.
+2. *Fence*: renew the leader's lease with a compare-and-set write, and wait for the answer.
+3. *Write* at once, with nothing in between.
+
+So a bridge that was stopped or slow during its look writes nothing after another one has become the
+leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
+
+from bridge.errors import (
+    AnswerLost,
+    BridgeError,
+    Cancelled,
+    ContentRefused,
+    NameTaken,
+    VaultRefused,
+)
+from bridge.model.content.payload import render
+from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import Leased, custody_meta, user_label
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import instant, timestamp
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
+from bridge.model.versions.source import Source
+from bridge.servers.database_login import log_in
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.servers.vault.background import BackgroundWrites
+from bridge.sources.kind import NewCredential
+from bridge.sources.kinds import kind_of
+
+_Write = Callable[[], object]
+
+_NOT_SURE = "the leader's lease could not be renewed, so another bridge may lead"
+_NOT_OURS = "it is gone, or its lease is not ours to touch"
+_NOT_MARKED = "it is not marked for revocation"
+_USED = "something uses it again"
+
+
+def _failed_before_use(action: MintGeneration, made: NewCredential) -> str:
+    """Log in with a new credential; return why the database refuses it, if it does.
+
+    The credential is then a generation that failed like any other, but no service ever referred to
+    it. It is ended, and the next one is created after a pause.
+
+    Raises ``VaultRefused`` if the login cannot be tried now, and services can wait for it.
+    """
+    if action.precheck is None:
+        return ""
+    try:
+        return log_in(action.precheck, made.fields)
+    except VaultRefused:
+        if action.untried:
+            return ""
+        raise
+
+
+def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
+    """Return the lease ids and accessors of generations."""
+    return frozenset(h for each in generations if each for h in (each.lease, each.accessor) if h)
+
+
+class LeaseManager:
+    """Creates, keeps and ends generations.
+
+    Args:
+        look: Looks at the swarm again.
+        fence: Renews the leader's lease; returns whether that was acknowledged.
+        whole: Gives a block that has begun some more time to finish after a stop.
+        writes: Runs the writes to Vault; with it, any method may raise ``StillRunning``.
+    """
+
+    def __init__(
+        self,
+        vault: Vault,
+        swarm: Swarm,
+        *,
+        instance: str,
+        look: Callable[[], SwarmView],
+        fence: Callable[[], bool],
+        whole: Callable[[], AbstractContextManager[None]] = nullcontext,
+        writes: BackgroundWrites | None = None,
+    ) -> None:
+        self._writes = writes or BackgroundWrites(vault)
+        self._swarm = swarm
+        self._instance = instance
+        self._look = look
+        self._fence = fence
+        self._whole = whole
+
+    @property
+    def _vault(self) -> Vault:
+        return self._writes.session
+
+    # --- a new generation ------------------------------------------------------------------------
+
+    def mint(self, action: MintGeneration) -> Outcome:
+        """Create a credential, and commit it by creating the Docker secret that holds it.
+
+        Until then its custody is provisional, so a credential that gets lost before ends by itself.
+        The same happens if the answer to the creation is lost, unless the next look finds the
+        Docker secret.
+        """
+        view = self._look()
+        own = view.mirrors_of(self._instance, action.secret)
+        if any(mirror.identity.version >= action.version for mirror in own):
+            return Outcome(action, Result.MOVED, "there is a newer generation already")
+        # A role that is alone is rotated under its own services, which follow, and under no others.
+        instead = {mirror.id for mirror in own if action.source.is_renewed_by_vault}
+        prepared = kind_of(action.source).prepare(
+            self._vault,
+            action,
+            custody_meta(self._instance, action.secret),
+            partial(self._in_use, action.source, but=instead),
+        )
+        if isinstance(prepared, str):
+            return Outcome(action, Result.MOVED, prepared)
+        if prepared.lasting and not self._fence():
+            return Outcome(action, Result.MOVED, _NOT_SURE)
+        self._vault.leases.held = held = _handles(m.leased for m in view.mirrors)
+        with self._whole():
+            return self._writes.run(action, prepared.make, partial(self._accept, action, held))
+
+    def _accept(self, action: MintGeneration, held: frozenset[str], made: NewCredential) -> Outcome:
+        """Commit a credential; revoke it if that fails, unless a generation already has it."""
+        if held & _handles([Leased.read(made.labels)]):
+            raise VaultRefused(
+                Reason.VAULT_REFUSED,
+                f"the new credential of {action.source} has the lease or the custody token of an"
+                " existing generation, so nothing was rotated",
+                hint="a cache before Vault repeats its answers: turn it off, or bypass it",
+            )
+        try:
+            outcome = self._commit(action, made)
+        except (AnswerLost, Cancelled):
+            raise  # the Docker secret may have been created, and then needs the credential
+        except (BridgeError, KeyError, ValueError, TypeError):
+            made.let_go()
+            raise
+        if outcome.result != Result.DONE:
+            made.let_go()
+        return outcome
+
+    def _in_use(
+        self,
+        source: Source,
+        role: str,
+        made: str,
+        *,
+        absent: Collection[str] = (),
+        but: Collection[str] = (),
+    ) -> bool:
+        """Look at the swarm; return whether anything uses a static role: see ``InUse``.
+
+        Args:
+            absent: Ids of the tasks that do not count.
+            but: Ids of the Docker secrets that do not count.
+        """
+        view = self._look()
+        return any(
+            view.is_used(mirror.id, absent)
+            for mirror in view.of_static_role(source, role)
+            if mirror.id not in but and instant(mirror.identity.created) >= instant(made)
+        )
+
+    def _commit(self, action: MintGeneration, made: NewCredential) -> Outcome:
+        """Create the Docker secret that holds a credential, which commits it."""
+        identity = Identity(action.source, ONE_LIFE, action.version, made.created)
+        own = {**labels_of(self._instance, action.secret, identity), **user_label(made.fields)}
+        labels = {**own, **made.labels, **action.labels}
+        leased = Leased.read(labels)
+        if leased is None or bool(leased.lease) != action.source.has_lease:
+            # Nobody could keep or end it, and the next cycle would have another one made.
+            raise ValueError(f"a credential of {action.source} whose labels make it no generation")
+        try:
+            data = render(made.fields, action.content)
+        except ContentRefused as error:
+            raise VaultRefused(error.reason, error.message) from None
+        if refusal := _failed_before_use(action, made):
+            labels[aside_label()] = Quarantine(By.FAILURE, made.created, refusal).write()
+        try:
+            driver = action.content.template_driver
+            self._swarm.create_secret(action.docker_name, data, labels, driver)
+        except NameTaken:
+            # By another bridge, or by an earlier create of ours: that one has its own custody.
+            return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
+        return Outcome(action, Result.DONE, set_aside=refusal)
+
+    # --- what is there ---------------------------------------------------------------------------
+
+    def tend(self, action: TendGeneration) -> Outcome:
+        """Renew or end a generation."""
+        if action.step in (Tend.RENEW_LEASE, Tend.RENEW_CUSTODY):
+            write = self._renewal(action)
+        else:
+            write = self._lasting(action)
+        if isinstance(write, str):
+            return Outcome(action, Result.MOVED, write)
+        done = Outcome(action, Result.DONE)
+        if action.step == Tend.RETIRE:  # the only one that writes to the swarm
+            write()
+            return done
+        return self._writes.run(action, write, lambda _: done)
+
+    def _lasting(self, action: TendGeneration) -> _Write | str:
+        """Look and fence; return the write that cannot be undone, or why it must not happen."""
+        if action.step == Tend.MAKE_PERMANENT:
+            write = self._renewal(action)
+        else:
+            view = self._look()
+            labels = next((s.labels for s in view.secrets if s.id == action.secret_id), {})
+            origin, leased = origin_of(labels), Leased.read(labels)
+            if origin is None or leased is None or origin.instance != self._instance:
+                return _NOT_OURS
+            write = self._end(action, origin, leased, view)
+        return write if isinstance(write, str) or self._fence() else _NOT_SURE
+
+    # Each of these only looks. It returns the write, or in words why it is not to be done.
+
+    def _renewal(self, action: TendGeneration) -> _Write | str:
+        raw = self._swarm.secret(action.secret_id)
+        labels = raw["Spec"].get("Labels") or {}
+        origin, leased = origin_of(labels), Leased.read(labels)
+        if origin is None or leased is None or not self._is_ours(origin, leased):
+            return _NOT_OURS
+        if leased.over:
+            return "it is being revoked"
+        if action.step == Tend.RENEW_LEASE:
+            return partial(self._vault.leases.renew, leased.lease)
+        return partial(self._vault.leases.renew_token, leased.accessor)
+
+    def _is_ours(self, origin: Origin, leased: Leased) -> bool:
+        """Return whether a Docker secret's labels name a lease that the bridge created or holds."""
+        ours = origin.instance == self._instance
+        return ours and origin.identity.source.lease_role(leased) is not None
+
+    def _end(
+        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    ) -> _Write | str:
+        match action.step:
+            case Tend.RETIRE:
+                return self._retirement(action, view)
+            case Tend.ROTATE:
+                return self._rotation(action, origin, leased, view)
+            case _ if not self._is_ours(origin, leased):
+                return _NOT_OURS
+            case _ if view.is_shared(action.secret_id):
+                return "another version holds the same lease"
+            case Tend.RELEASE:
+                return self._release(action, leased)
+            case _:
+                return self._end_of_lease(action, leased, view)
+
+    def _retirement(self, action: TendGeneration, view: SwarmView) -> _Write | str:
+        """Mark a generation as retiring. The mark is final: it is never renewed again."""
+        if view.is_used(action.secret_id, action.absent):
+            return _USED
+        raw = self._swarm.secret(action.secret_id)
+        labels = {**(raw["Spec"].get("Labels") or {}), RETIRING: timestamp(action.at)}
+        index, name = raw["Version"]["Index"], raw["Spec"]["Name"]
+        return partial(self._swarm.set_secret_labels, action.secret_id, index, name, labels)
+
+    def _end_of_lease(
+        self, action: TendGeneration, leased: Leased, view: SwarmView
+    ) -> _Write | str:
+        if not leased.retiring:
+            return _NOT_MARKED
+        if not action.even_used and view.is_used(action.secret_id, action.absent):
+            return _USED
+        if action.step == Tend.SHORTEN:
+            return partial(self._vault.leases.shorten, leased.lease, action.grace)
+        return partial(self._vault.leases.revoke, leased.lease)
+
+    def _release(self, action: TendGeneration, leased: Leased) -> _Write | str:
+        """Revoke the custody token of a lease that is over."""
+        leases = self._vault.leases
+        token = leases.token(leased.accessor)
+        if token is None or leases.lease(leased.lease) is not None:
+            return "it is gone, or its lease is there again"
+        if not leases.is_ours(token, custody_meta(self._instance, action.secret)):
+            return _NOT_OURS
+        return partial(leases.revoke_token, leased.accessor)
+
+    def _rotation(
+        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    ) -> _Write | str:
+        """Rotate the role of a credential without a lease, if nothing uses it any more."""
+        source, made = origin.identity.source, origin.identity.created
+        if source.has_lease or not source.holds_role(leased.role):
+            return _NOT_OURS
+        if not leased.retiring:
+            return _NOT_MARKED
+        if not action.even_used and view.is_shared(action.secret_id):
+            return "another secret has the same password"
+        of_role = view.of_static_role(source, leased.role)
+        same = {mirror.id for mirror in of_role if mirror.identity.created == made}
+        return kind_of(source).rotation(
+            self._vault,
+            source,
+            leased,
+            made,
+            partial(
+                self._in_use, source, absent=action.absent, but=same if action.even_used else ()
+            ),
+        )

@@ -1,0 +1,91 @@
+"""Removes Docker secrets, each after an immediate look (I1). One look serves a small batch.
+
+To look before each of 1,000 removals would mean 1,000 looks at the whole swarm, during which
+nothing else happens. A single look for all of them would not be immediate. These changes may happen
+between a look and a removal:
+
+1. A Spec refers to the secret. Then the engine refuses to remove it: it checks all Specs in the
+   same transaction.
+2. A task refers to it. The task has that from a Spec written after the look, as in 1.
+3. A ``PreviousSpec`` refers to it. That was a Spec before, so somebody wrote a service twice after
+   the look: once to use a version that nothing used, and once to leave it.
+4. A roll record refers to it. Only the leader writes those, which is this bridge, and any other
+   action ends a batch.
+
+Only 3 can do harm. It could also happen with a look for each removal, since a look consists of
+several requests and takes as long as a batch. So a look is valid for ``FRESH`` seconds or ``BATCH``
+removals, whichever ends first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from bridge.decide.versions.prune import last_usable
+from bridge.model.cycle.actions import RemoveSecret
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.swarm.view import SwarmView
+from bridge.runtime.clock import boot_clock
+from bridge.servers.swarm import Swarm
+
+BATCH = 25
+"""Most removals after one look."""
+
+FRESH = 1.0
+"""Seconds for which a look is valid, from its beginning."""
+
+
+@dataclass(slots=True)
+class _Look:
+    """A look at the swarm, and how much longer it is valid."""
+
+    view: SwarmView
+    until: float
+    left: int = BATCH
+
+
+class Remover:
+    """Removes Docker secrets that nothing needs.
+
+    Args:
+        look: Looks at the swarm again.
+        clock: Monotonic seconds.
+    """
+
+    def __init__(
+        self,
+        swarm: Swarm,
+        *,
+        instance: str,
+        look: Callable[[], SwarmView],
+        clock: Callable[[], float] = boot_clock,
+    ) -> None:
+        self._swarm = swarm
+        self._instance = instance
+        self._look = look
+        self._clock = clock
+        self._seen: _Look | None = None
+
+    def end_batch(self) -> None:
+        """Look again before the next removal, since another action was carried out."""
+        self._seen = None
+
+    def remove(self, action: RemoveSecret) -> Outcome:
+        """Remove a Docker secret, unless something needs it."""
+        seen = self._seen
+        if seen is None or not seen.left or self._clock() >= seen.until:
+            until = self._clock() + FRESH
+            view = self._look()
+            seen = self._seen = _Look(view, until)
+        seen.left -= 1
+        mirror = seen.view.mirror_by_id.get(action.secret_id)
+        if mirror is None or mirror.instance != self._instance:
+            return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
+        if action.secret_id in seen.view.needed_ids:
+            return Outcome(action, Result.MOVED, "something refers to it again")
+        own = seen.view.mirrors_of(mirror.instance, mirror.secret)
+        if action.prunes and mirror.id in last_usable(own, action.prunes):
+            return Outcome(action, Result.MOVED, "all that is newer is set aside now")
+        self._swarm.remove_secret(action.secret_id)
+        return Outcome(action, Result.DONE)

@@ -1,0 +1,61 @@
+"""The command ``check``, which reports what is wrong with a set-up."""
+
+from __future__ import annotations
+
+import sys
+import time
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.shared import Options, command, console, print_json
+
+if TYPE_CHECKING:
+    from bridge.check import Finding
+    from bridge.config import Configuration
+    from bridge.config.yaml_file import Source as YamlSource
+
+
+@command
+@click.option(
+    "--values",
+    is_flag=True,
+    help="Read each current value once, and check its fields, template, format and size; none is"
+    " shown.",
+)
+@click.pass_obj
+def check(options: Options, *, values: bool) -> None:
+    """Check the configuration, and that Vault and the swarm are reachable and grant enough.
+
+    Each finding names what is wrong, where (the line of the configuration, or the service), and
+    what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
+    reads no value, and looks for a field by its name, if Vault grants that.
+    """
+    from bridge.report.setup.findings import print_findings
+
+    findings = findings_of(options, options.load(), values=values)
+    if options.as_json:
+        print_json({"findings": [finding.json() for finding in findings]})
+    else:
+        print_findings(findings, console())
+    sys.exit(max(finding.code for finding in findings))
+
+
+def findings_of(
+    options: Options, configuration: Configuration, *, values: bool = False
+) -> list[Finding]:
+    """Run all checks; each finding has its line in the configuration."""
+    from bridge.check import check as check_all
+    from bridge.cli.launched import stack_findings
+    from bridge.config.include import read_whole
+
+    found = check_all(configuration.desired, configuration.settings, time.time(), values=values)
+    source = read_whole(options.config)
+    return [_placed(finding, source) for finding in (*found, *stack_findings(options))]
+
+
+def _placed(finding: Finding, source: YamlSource) -> Finding:
+    """Return a finding with the line of the configuration that it is about."""
+    file, line = source.place_of(finding.where)
+    return replace(finding, place=(file, line)) if line else finding

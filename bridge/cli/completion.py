@@ -1,0 +1,117 @@
+"""Shell completion: the script for it, and the names of secrets.
+
+Whoever presses Tab expects an answer at once or none, so nothing here prints an error or waits for
+long.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING
+
+import click
+from click.shell_completion import CompletionItem, get_completion_class
+
+from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+
+SHELLS = ("bash", "zsh", "fish")
+PATIENCE = 2.0
+"""Seconds after which no names are offered."""
+
+
+_ZSH_BEGINS = "(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i }"
+"""Loads zsh's completion, unless ``~/.zshrc`` has done so already."""
+
+
+@command
+@click.argument("shell", type=click.Choice(SHELLS))
+@click.pass_obj
+def completion(options: Options, *, shell: str) -> None:
+    """Print the script that lets a shell complete commands, options and names of secrets.
+
+    It also completes names of files. Names of secrets come from the configuration that `-c` or
+    `$BRIDGE_CONFIG` names.
+    """
+    found = get_completion_class(shell)
+    if found is None:
+        raise click.UsageError(f"this installation has no completion for {shell}")
+    made = found(click.Group(), {}, "vault-bridge", "_VAULT_BRIDGE_COMPLETE")
+    script = made.source_template % made.source_vars()
+    if shell == "zsh":
+        script = f"{_ZSH_BEGINS}\n{script}"
+    if shell == "fish":  # click's own script cuts descriptions at their first comma
+        script = script.replace('string split ","', 'string split --max 1 ","')
+    if options.as_json:
+        print_json({"shell": shell, "script": script})
+    else:
+        click.echo(script)
+
+
+def configured(context: click.Context, _: click.Parameter, begun: str) -> list[CompletionItem]:
+    """Offer the names of the secrets in the configuration."""
+    return _offered(begun, lambda: _configured(_file_of(context)))
+
+
+def unmapped(context: click.Context, _: click.Parameter, begun: str) -> list[CompletionItem]:
+    """Offer the names of mirrored secrets that are no longer in the configuration."""
+    return _offered(begun, lambda: _unmapped(_file_of(context)))
+
+
+def _file_of(context: click.Context) -> str:
+    options = context.obj
+    return (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
+
+
+def _offered(begun: str, names: Callable[[], Iterable[str]]) -> list[CompletionItem]:
+    found: list[str] = []
+
+    def look() -> None:
+        with suppress(Exception):
+            found.extend(names())
+
+    thread = threading.Thread(target=look, daemon=True)
+    thread.start()
+    thread.join(PATIENCE)
+    return [CompletionItem(name) for name in sorted(set(found)) if name.startswith(begun)]
+
+
+def _configured(file: str) -> Iterator[str]:
+    """Yield the names in the files, without validating them, which would take longer than reading.
+
+    Names of a tree are in no file. If there is a tree, they come from the swarm.
+    """
+    from bridge.config.include import read_whole
+
+    data = read_whole(file).data
+    yield from data.get("secrets") or ()
+    if data.get("trees"):
+        yield from _mirrored(_loaded(file))
+
+
+def _unmapped(file: str) -> set[str]:
+    configuration = _loaded(file)
+    return _mirrored(configuration) - {secret.name for secret in configuration.desired.secrets}
+
+
+def _loaded(file: str) -> Configuration:
+    """Read the configuration without printing warnings, which the shell would offer as names."""
+    from bridge.config import load
+
+    return load(file, os.environ)
+
+
+def _mirrored(configuration: Configuration) -> set[str]:
+    from bridge.model.versions.labels import origin_of
+    from bridge.servers.swarm import Swarm
+
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        labels = [secret["Spec"].get("Labels") or {} for secret in swarm.secrets()]
+    origins = [origin for found in labels if (origin := origin_of(found))]
+    own = configuration.desired.instance
+    return {origin.secret for origin in origins if origin.instance == own}

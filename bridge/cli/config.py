@@ -1,0 +1,172 @@
+"""The commands for the configuration file: as one file, from a Compose file, and its schema."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, print_json
+from bridge.errors import ConfigError, Problem
+
+if TYPE_CHECKING:
+    from bridge.report.setup.stack_file import Stack
+
+
+@click.group()
+def config() -> None:
+    """Show the configuration as one file, or write entries from a Compose file."""
+
+
+@command
+@click.option(
+    "--resolved", is_flag=True, help="Fill in the environment and all that has a default."
+)
+@click.pass_obj
+def show(options: Options, *, resolved: bool) -> None:
+    """Print the configuration as one file, after validating it.
+
+    It contains everything that `include` names, and `defaults` at each secret. Use it for a stack,
+    since a Docker config is a single file.
+    """
+    from bridge.config.one_file import for_json, one_file, written
+
+    options.load()
+    whole = one_file(options.config, os.environ if resolved else None)
+    if proxy := whole["vault"].get("proxy"):
+        whole["vault"]["proxy"] = re.sub(r"//.*@", "//REDACTED@", proxy)
+    if options.as_json:
+        print_json(for_json(whole))
+    else:
+        click.echo(written(whole), nl=False)
+
+
+@command
+@click.argument("file", metavar="COMPOSE_FILE", type=click.Path(allow_dash=True))
+@click.argument("more", nargs=-1, metavar="[COMPOSE_FILE]...", type=click.Path(allow_dash=True))
+@click.option("--stack", default="", help="Name that it is deployed as. Default: its `name`.")
+@click.option(
+    "--mount", default="secret", show_default=True, help="Where the KV engine is mounted."
+)
+@click.option(
+    "--path",
+    default="{stack}/{name}",
+    show_default=True,
+    help="Path of each secret in KV.",
+)
+@click.option("--field", default="password", show_default=True, help="Field of each path.")
+@click.pass_obj
+def convert(
+    options: Options,
+    *,
+    file: str,
+    stack: str,
+    mount: str,
+    path: str,
+    field: str,
+    more: tuple[str, ...] = (),
+) -> None:
+    """Write entries for the external secrets of a stack.
+
+    Name its files in the order of their -c, and export its variables, as for `docker stack deploy`.
+    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Whatever is
+    left out or renamed otherwise is listed on stderr.
+
+    The result is a file for `include`, or the `secrets` of a configuration. A Compose file does not
+    contain the paths in Vault, so correct them.
+    """
+    from bridge.encode.yaml import dump
+    from bridge.report.setup import from_compose
+
+    if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
+        raise click.UsageError("--path may have {stack} and {name}, and no other braces")
+    whole = read_stack((file, *more), stack)
+    if not whole.name or "$" in whole.name:
+        raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
+    result = from_compose.convert(whole, mount, path, field)
+    _validate(result.secrets)
+    for note in result.notes:
+        say(str(note), err=True)
+    for keys, why in (
+        (result.not_external, "they are not external"),
+        (result.unused, "no service here uses them"),
+    ):
+        if keys:
+            say(f"Left out, since {why}: {', '.join(keys)}", err=True)
+    if not result.secrets:
+        say("No service of this stack uses an external secret.", err=True)
+    if len(result.secrets) > 1 and "{name}" not in path:
+        say(
+            "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
+        )
+    if options.as_json:
+        print_json({"secrets": result.secrets})
+    else:
+        click.echo(dump({"secrets": result.secrets}), nl=False)
+
+
+def read_stack(files: Sequence[str], name: str) -> Stack:
+    """Read the files of a stack, ``-`` from stdin. Raises ``ConfigError``."""
+    from bridge.config.yaml_file import read_any
+    from bridge.report.setup.stack_file import Stack
+    from bridge.runtime.text_files import read_text
+
+    stack = Stack()
+    for file in files:
+        try:
+            text = read_text(sys.stdin.buffer if file == "-" else file)
+        except OSError as error:
+            raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
+        source = read_any(file, text, as_text=True)
+        if source.problems:
+            raise ConfigError(tuple(source.problems))
+        stack.add(source.data, source.problem, os.environ)
+    if files and not stack.services:
+        message = "it has no `services`: name all files of the stack"
+        raise ConfigError((Problem(files[0], 0, "", message),))
+    stack.name = name or stack.name
+    return stack
+
+
+def _validate(secrets: dict[str, Any]) -> None:
+    """Raise the ``ConfigError`` that loading these entries would raise."""
+    from pydantic import ValidationError
+
+    from bridge.config.rules import contradictions
+    from bridge.config.schema import document_model
+    from bridge.config.validation_errors import translated
+    from bridge.config.yaml_file import Source
+    from bridge.sources import kinds
+
+    vault = {"address": "https://vault", "auth": {"method": "token", "token_file": "token"}}
+    source = Source(file="the result would be invalid", data={"vault": vault, "secrets": secrets})
+    problems = contradictions(source)
+    try:
+        document_model(kinds.KINDS).model_validate(source.data)
+    except ValidationError as error:
+        problems += translated(source, error)
+    if problems:
+        raise ConfigError(tuple(problems))
+
+
+@command
+def schema() -> None:
+    """Print the JSON Schema of the configuration, with which editors complete and validate it.
+
+    For editors with the YAML language server: save it beside the configuration as `schema.json`,
+    and begin that file with `# yaml-language-server: $schema=schema.json`.
+    """
+    from bridge.config import json_schema
+
+    found: dict[str, Any] = json_schema()
+    click.echo(json.dumps(found, indent=2, ensure_ascii=False))
+
+
+for _command in (show, convert, schema):
+    config.add_command(_command)

@@ -1,0 +1,409 @@
+"""The command for auditors: it reads, verifies and shows the evidence."""
+
+from __future__ import annotations
+
+import glob
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, cast
+
+import click
+
+from bridge import encode
+from bridge.cli.completion import configured
+from bridge.cli.option_values import moment
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, print_json
+from bridge.errors import BridgeError, ConfigError, Exit, VaultUnreachable
+from bridge.runtime.text_files import read_lines, read_text
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.evidence.chain import Check, Line, Record, Verdict
+    from bridge.evidence.reading import Wanted
+    from bridge.model.configuration.desired import Tree
+    from bridge.model.stored.audit_head import AuditHead
+
+
+class NoEvidence(BridgeError):
+    """There is no evidence to read."""
+
+    exit_code = Exit.USAGE
+
+
+@command
+@click.argument("files", nargs=-1, metavar="[FILE|-]...", type=click.Path())
+@click.option(
+    "--secret",
+    default="",
+    metavar="NAME",
+    shell_complete=configured,
+    help="Show the records of one secret.",
+)
+@click.option("--service", default="", metavar="NAME", help="Show the records of one service.")
+@click.option(
+    "--since",
+    metavar="TIME",
+    callback=moment,
+    help="Show records from this time on: a date or a time, in UTC where it has no offset, or a"
+    " duration back from now, as 7d.",
+)
+@click.option("--until", metavar="TIME", callback=moment, help="Show records before this time.")
+@click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
+@click.option("--report", "as_page", is_flag=True, help="Print a report in Markdown.")
+@click.option(
+    "--public-key",
+    metavar="FILE",
+    type=click.Path(),
+    help="Verify signatures with the public key in this file, without Vault.",
+)
+@click.option("--partial", is_flag=True, help="Accept a chain that begins later.")
+@click.option(
+    "--offline", is_flag=True, help="Ask neither the swarm for the chain's end nor Vault to verify."
+)
+@click.pass_obj
+def evidence(
+    options: Options,
+    *,
+    files: tuple[str, ...],
+    secret: str,
+    service: str,
+    since: float | None,
+    until: float | None,
+    as_csv: bool,
+    as_page: bool,
+    public_key: str | None,
+    partial: bool,
+    offline: bool,
+) -> None:
+    """Verify the audit evidence, and show it.
+
+    Reads the named files, or stdin for `-`: audit files, or logs that contain the records. Without
+    a name it reads `audit.file` of the configuration, and the rotated files beside it. It takes the
+    records of the configuration's instance, and always verifies their whole chain: its end against
+    the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
+    if input was not understood, or if it has no record.
+    """
+    from bridge.evidence.chain import verify
+    from bridge.evidence.reading import Wanted
+
+    found = _configuration(options, needed=not files)
+    named = files or _default(found)
+    with _asking(found, public_key, offline=offline) as asked:
+        # The swarm comes first: a bridge that runs writes each record before its head.
+        begun = bool(files) or Path(named[0]).exists()
+        lines = _of_one(list(_lines(named)) if begun else [], found)
+        if not begun and not (asked.head and asked.head.seq):
+            raise NoEvidence(
+                f"{named[0]} is not there yet: the bridge makes it with its first act",
+                hint="let the bridge that runs read its configuration again (SIGHUP), and rotate"
+                " something",
+            )
+        verdict = verify(lines, asked.head, partial=partial, check=asked.check)
+    wanted = Wanted(secret, service, since, until)
+    _must_be_known(wanted, verdict.records, found)
+    words = [*asked.words, *_signed(verdict, asked.verifier)]
+    if not verdict.records:
+        whose = f" of the instance {found.desired.instance}" if found else ""
+        words.append(f"there is no record{whose}: with `audit` set, each act gets one")
+    shown = _Shown(verdict, wanted, words, _limits(found, wanted, verdict.records))
+    _show(shown, options=options, as_csv=as_csv, as_page=as_page)
+    sys.exit(Exit.HELD if verdict.faults else Exit.DONE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Shown:
+    """What to show, and what was found.
+
+    Attributes:
+        words: What was verified and what was not.
+        limits: ``max_age`` by secret.
+    """
+
+    verdict: Verdict
+    wanted: Wanted
+    words: list[str]
+    limits: Mapping[str, float | None]
+
+    @property
+    def records(self) -> list[Record]:
+        """The records that were asked for."""
+        return [record for record in self.verdict.records if self.wanted.takes(record)]
+
+
+def _show(
+    shown: _Shown,
+    *,
+    options: Options,
+    as_csv: bool,
+    as_page: bool,
+) -> None:
+    from bridge.evidence.audit_page import Report, csv_of, page_of
+
+    verdict = shown.verdict
+    if as_page:
+        report = Report(
+            verdict=verdict,
+            wanted=shown.wanted,
+            limits=shown.limits,
+            made=time.time(),
+            checked=shown.words,
+        )
+        click.echo(page_of(report), nl=False)
+        return
+    if options.as_json:
+        faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
+        notes = [*shown.words, *verdict.notes]
+        found = {"whole": not faults, "faults": faults, "notes": notes, "signed": verdict.signed}
+        print_json(found | {"records": [dict(record) for record in shown.records]})
+        return
+    if as_csv:
+        text = csv_of(shown.records)
+        text = encode.terminal(text) if sys.stdout.isatty() else text
+        # As bytes: from text in a pipe, click would remove what looks like a colour.
+        click.echo(text.encode(errors="backslashreplace"), nl=False)
+    else:
+        _print_records(shown.records)
+    for words in (*shown.words, *verdict.notes):
+        say(f"Note: {encode.line(words)}", err=True)
+    for fault in verdict.faults:
+        say(f"Not whole: {encode.line(str(fault))}", err=True)
+    if not verdict.faults:
+        say(f"Whole: {len(verdict.records)} records.", err=True)
+
+
+def _print_records(records: Sequence[Record]) -> None:
+    """Print one line for each record. A table of rich would take a minute for a long log."""
+    from bridge.evidence.audit_page import SHORT, row_of
+
+    rows = [list(SHORT), *([*map(encode.line, row_of(record, SHORT))] for record in records)]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        click.echo("  ".join(map(str.ljust, row, widths)).rstrip())
+
+
+# --- what is read ---------------------------------------------------------------------------------
+
+
+def _configuration(options: Options, *, needed: bool) -> Configuration | None:
+    """Return the configuration; None if there is none and files were named."""
+    try:
+        return options.load()
+    except ConfigError:
+        if needed:
+            raise
+        return None
+
+
+def _default(found: Configuration | None) -> tuple[str, ...]:
+    """Return the file of the configuration, and the rotated files beside it."""
+    audit = found.settings.audit if found else None
+    if audit is None or not audit.file:
+        raise NoEvidence("no file is named, and the configuration has no `audit.file`")
+    own = Path(audit.file)
+    beside = own.parent.glob(f"{glob.escape(own.name)}*") if own.parent.is_dir() else ()
+    return tuple(sorted(map(str, beside))) or (audit.file,)
+
+
+def _lines(files: tuple[str, ...]) -> Iterator[Line]:
+    import gzip
+    import zlib
+
+    from bridge.evidence.reading import lines_of
+
+    for name in files:
+        try:
+            if name == "-":
+                yield from lines_of("stdin", read_lines(sys.stdin.buffer, errors="replace"))
+                continue
+            with (gzip.open if name.endswith(".gz") else open)(name, "rb") as stream:
+                yield from lines_of(name, read_lines(cast("IO[bytes]", stream), errors="replace"))
+        except (OSError, EOFError, zlib.error) as error:
+            why = getattr(error, "strerror", None) or "its compressed data is damaged or cut off"
+            raise NoEvidence(f"{name} cannot be read ({why})") from None
+
+
+def _of_one(lines: list[Line], found: Configuration | None) -> list[Line]:
+    """Return the lines of one instance: that of the configuration, or the only one."""
+    from bridge.evidence.reading import instances_of, of_instance
+
+    there = instances_of(lines)
+    if found is not None:
+        return of_instance(lines, found.desired.instance)
+    if len(there) > 1:
+        raise NoEvidence(
+            f"these are records of several instances ({', '.join(there)})",
+            hint="name the configuration of the instance you mean: `-c FILE`",
+        )
+    return lines
+
+
+def _must_be_known(wanted: Wanted, records: Sequence[Record], found: Configuration | None) -> None:
+    """Raise ``NoEvidence`` if a name is neither in the records nor in the configuration.
+
+    A misspelt name must not look like a secret that nobody has rotated.
+    """
+    from bridge.evidence.reading import services_in
+    from bridge.model.text.suggestions import nearest
+
+    own = found.desired.secrets if found else ()
+    secrets = {str(record["secret"]) for record in records if "secret" in record}
+    services = {each for record in records for each in services_in(record)}
+    secrets |= {secret.name for secret in own}
+    services |= {mapping.service for secret in own for mapping in secret.services}
+    for kind, name, known in (
+        ("secret", wanted.secret, secrets),
+        ("service", wanted.service, services),
+    ):
+        if name and name not in known:
+            close = nearest(name, known)
+            raise NoEvidence(
+                f"neither the records nor the configuration have a {kind} {name}",
+                hint=f"did you mean {close}?" if close else "`vault-bridge status` lists all",
+            )
+
+
+def _limits(
+    found: Configuration | None, wanted: Wanted, records: Sequence[Record]
+) -> Mapping[str, float | None]:
+    """Return ``max_age`` of each requested secret; for a service, of those with records."""
+    if found is None:
+        return {}
+    limits = _limits_of_trees(found.desired.trees, records)
+    limits |= {secret.name: secret.max_age for secret in found.desired.secrets}
+    if wanted.service:
+        there = {str(record.get("secret")) for record in records if wanted.takes(record)}
+        return {name: limit for name, limit in limits.items() if name in there}
+    return {n: limit for n, limit in limits.items() if wanted.secret in ("", n)}
+
+
+def _limits_of_trees(trees: Sequence[Tree], records: Sequence[Record]) -> dict[str, float | None]:
+    """Return ``max_age`` of the secrets that trees have, by the paths that records name."""
+    limits: dict[str, float | None] = {}
+    for record in records:
+        asked = record.get("asked_by")
+        source = str(asked.get("source", "")) if isinstance(asked, Mapping) else ""
+        name = str(record.get("secret", ""))
+        if source and name not in limits:
+            own = next((tree for tree in trees if _is_of(tree, name, source)), None)
+            limits |= {name: own.max_age} if own else {}
+    return limits
+
+
+def _is_of(tree: Tree, name: str, source: str) -> bool:
+    """Return whether a tree has a path, written as in records, under this name."""
+    place = tree.place
+    path = source.partition(" (namespace ")[0].removeprefix(f"{place.mount}/{place.place}")
+    return tree.has(path) and tree.name_of(path) == name and str(place.below(path)) == source
+
+
+# --- what is asked --------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class _Asked:
+    """The answers of the swarm and of Vault.
+
+    Attributes:
+        head: The head in the swarm; None if it is not known.
+        check: Verifies a signature; None if none can be verified.
+        words: What was verified at the end of the chain, and what was not.
+        verifier: Who verifies the signatures; empty if nobody does.
+    """
+
+    head: AuditHead | None
+    check: Check | None
+    words: list[str]
+    verifier: str = ""
+
+
+@contextmanager
+def _asking(
+    found: Configuration | None, public_key: str | None, *, offline: bool
+) -> Iterator[_Asked]:
+    words: list[str] = []
+    head = None
+    if found is None or offline:
+        words.append("the end of the chain was not compared with the swarm")
+    else:
+        head, said = _head(found)
+        words.append(said)
+    if public_key:
+        check = _by_key(public_key)
+        yield _Asked(head, check, words, f"the public key in {public_key}")
+        return
+    if found is None or offline or found.settings.audit is None or not found.settings.audit.transit:
+        yield _Asked(head, None, words)
+        return
+    with _by_vault(found) as check:
+        yield _Asked(head, check, words, f"Vault at {found.settings.vault.address}")
+
+
+def _signed(verdict: Verdict, verifier: str) -> list[str]:
+    """Return in words how much of the chain is signed; empty if no signature is verified."""
+    if not verifier:
+        return []
+    if not verdict.signed:
+        return [f"no record has a signature that is valid by {verifier}"]
+    words = f"the records up to {verdict.signed} are signed, verified by {verifier}"
+    more = bool(verdict.records) and verdict.records[-1]["seq"] > verdict.signed
+    return [f"{words}; those after it are not signed yet" if more else words]
+
+
+def _head(found: Configuration) -> tuple[AuditHead | None, str]:
+    from bridge.errors import SwarmError
+    from bridge.model.stored.audit_head import AUDIT, AuditHead
+    from bridge.model.versions.names import state_config_name
+    from bridge.servers.swarm import Swarm
+
+    name = state_config_name(found.desired.instance)
+    try:
+        with closing(Swarm(found.settings.docker)) as swarm:
+            config = swarm.config(name) or {}
+    except SwarmError as error:
+        return None, f"the end of the chain was not compared with the swarm: {error}"
+    labels = (config.get("Spec") or {}).get("Labels") or {}
+    head = AuditHead.read(labels[AUDIT]) if AUDIT in labels else None
+    if head is None:
+        return None, "the swarm keeps no head of the chain to compare its end with"
+    return head, f"the end of the chain was compared with the swarm, which has record {head.seq}"
+
+
+def _by_key(name: str) -> Check:
+    from bridge.evidence.public_key import checks_with
+
+    try:
+        content = read_text(name).encode()
+    except OSError as error:
+        raise NoEvidence(f"{name} cannot be read ({error.strerror})") from None
+    return checks_with(content, name)
+
+
+_WITHOUT_VAULT = (
+    "`--offline` verifies the chain without its signatures, and `--public-key FILE` verifies these,"
+    " too"
+)
+
+
+@contextmanager
+def _by_vault(found: Configuration) -> Iterator[Callable[[str, str], str]]:
+    from bridge.servers.vault import Vault
+
+    audit = found.settings.audit
+    assert audit is not None  # noqa: S101 - or nothing is asked
+    key = audit.transit
+    assert key is not None  # noqa: S101
+    with closing(Vault(found.settings.vault)) as vault:
+
+        def check(text: str, signature: str) -> str:
+            try:
+                valid = vault.transit.is_valid(key, text, signature)
+            except VaultUnreachable as error:
+                raise VaultUnreachable(error.message, hint=_WITHOUT_VAULT) from None
+            return "" if valid else "Vault says that it is not one of its key"
+
+        yield check

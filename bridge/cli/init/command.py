@@ -1,0 +1,436 @@
+"""The command for a first start: it writes a configuration, and what Vault must grant for it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import click
+
+from bridge import encode
+from bridge.cli.atomic_write import is_there, put
+from bridge.cli.init import stack as init_stack
+from bridge.cli.init.questions import (
+    MACHINE,
+    METHODS,
+    STACK,
+    Given,
+    absolute,
+    answers_to,
+    on_terminal,
+)
+from bridge.cli.output import say
+from bridge.cli.shared import Options, command, print_json
+from bridge.errors import ConfigError, Problem
+
+if TYPE_CHECKING:
+    from bridge.cli.init.grant import Grant
+    from bridge.config import Configuration
+    from bridge.report.setup.first_config import Answers, FirstSecret
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
+
+
+def _first_secrets(
+    _context: click.Context, _option: click.Parameter, value: tuple[str, ...]
+) -> tuple[FirstSecret, ...]:
+    from bridge.report.setup.first_config import FirstSecret
+
+    try:
+        return tuple(map(FirstSecret.read, value))
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+def _option(*names: str, **more: Any) -> Callable[[_Function], _Function]:
+    """Return an option whose value is empty if it is not given."""
+    return click.option(*names, **{"default": "", **more})
+
+
+@command
+@_option("--address", metavar="URL", envvar="VAULT_ADDR", help="Address of Vault; or $VAULT_ADDR.")
+@_option(
+    "--namespace", metavar="NAME", envvar="VAULT_NAMESPACE", help="In Vault; or $VAULT_NAMESPACE."
+)
+@_option(
+    "--ca",
+    metavar="FILE",
+    type=click.Path(),
+    envvar="VAULT_CACERT",
+    help="CA of Vault's certificate, where it is a private one; or $VAULT_CACERT.",
+)
+@_option("--auth", type=click.Choice(METHODS), default=None, help="Login. Default: approle.")
+@_option("--auth-mount", metavar="PATH", help="Mount of that method of login. Default: its name.")
+@_option(
+    "--secret-id-ttl",
+    metavar="DURATION",
+    default="0s",
+    help="Lifetime of the AppRole's secret ids, as in 32d. Default: 0s, no expiry.",
+)
+@_option("--role", metavar="NAME", help="For jwt or cert. Default: swarm-bridge[-INSTANCE].")
+@_option(
+    "--run-as",
+    type=click.Choice((STACK, MACHINE)),
+    default=None,
+    help="As a stack, behind a proxy (the default), or on the machine, as with systemd.",
+)
+@_option("--instance", metavar="NAME", help="Tells bridges on one swarm apart. Default: default.")
+@_option(
+    "--docker-host",
+    metavar="URL",
+    envvar="DOCKER_HOST",
+    help="The engine as this command reaches it. Default: $DOCKER_HOST, or Docker's context.",
+)
+@_option("--mount", metavar="PATH", help="Of the KV engine. Default: secret.")
+@click.option(
+    "--secret",
+    "secrets",
+    multiple=True,
+    metavar="NAME=PATH[:FIELD][@SERVICE,...]",
+    callback=_first_secrets,
+    help="A secret from KV; without FIELD, all fields as JSON. May be repeated.",
+)
+@_option("--database-mount", metavar="PATH", help="Of the database engine. Default: database.")
+@click.option(
+    "--database",
+    "databases",
+    multiple=True,
+    metavar="NAME=ROLE[@SERVICE,...]",
+    callback=_first_secrets,
+    help="A credential of a dynamic role of the database engine. May be repeated.",
+)
+@_option(
+    "--docker-prefix",
+    metavar="PREFIX",
+    help="Prefix of the names of the bridge's own Docker secrets. Default: vault_.",
+)
+@click.option(
+    "--write-stack", is_flag=True, help="Also write the stack, its proxy's rules and a launcher."
+)
+@_option("--stack-name", metavar="NAME", help="For the launcher. Default: bridge[-INSTANCE].")
+@_option(
+    "--image",
+    metavar="IMAGE",
+    envvar="BRIDGE_IMAGE",
+    help="For the launcher; or $BRIDGE_IMAGE. Default: the image that `init` runs in.",
+)
+@click.option(
+    "--publish",
+    metavar="[PORT]",
+    type=click.IntRange(1, 65535),
+    is_flag=False,
+    flag_value=9180,
+    help="Publish the status page and metrics on each manager, with a token. Default port: 9180.",
+)
+@click.option("--force", is_flag=True, help="Overwrite existing files, policies and roles.")
+@click.option(
+    "--apply", is_flag=True, help="Write the policies and roles to Vault, after showing them."
+)
+@_option(
+    "--admin-token-file",
+    metavar="FILE",
+    type=click.Path(),
+    help="An administrator's token for --apply.",
+)
+@_option("--admin-token-env", metavar="NAME", help="A variable with it, such as VAULT_TOKEN.")
+@click.option(
+    "--docker-secrets",
+    "to_docker_secrets",
+    is_flag=True,
+    help="Store role id, secret id and CA as Docker secrets; else the ids as files of mode 0600.",
+)
+@click.option(
+    "--existing",
+    is_flag=True,
+    help="Read the existing configuration, and add what is missing beside it.",
+)
+@click.option("--yes", is_flag=True, help="Do not ask before writing to Vault.")
+@click.pass_obj
+def init(options: Options, /, **given: Any) -> None:
+    """Write a first configuration, and print what Vault must grant for it.
+
+    It takes its answers from the options, and on a terminal asks for the rest. It validates the
+    configuration, writes it with comments, and prints the policies, the commands that write them to
+    Vault, and the stack. It writes nothing to Vault or the swarm without `--apply`, which needs an
+    administrator's token. It never prints the secret id.
+
+    With `--existing` it takes the answers from the existing configuration, and does not change that
+    file. It also leaves an existing stack that differs, unless `--force` is given.
+    """
+    from bridge.cli.init.grant import token_of
+
+    asked = Given(**given)
+    answers, configuration, files = _begun(options, asked)
+    if asked.existing:
+        _tell_former_name(configuration)
+    printed = _printed(options.config, answers, asked, configuration)  # may refuse a path
+    launcher = init_stack.launcher_for(Path(options.config), answers, asked)
+    modes: dict[Path, int] = {}
+    if launcher:
+        more, modes = init_stack.files(launcher, answers, asked, configuration)
+        files |= more
+    steps: list[str] = []
+    if asked.apply:
+        token = token_of(asked.admin_token_file, asked.admin_token_env)
+        with _granting(configuration, answers, asked, token) as grant:
+            _show(grant)
+            written = _write(files, asked, modes)
+            if _agreed(grant, asked):
+                grant.carry_out(lambda line: say(line, err=True))
+            steps = list(_login_steps(grant, answers, asked, configuration))
+    elif asked.to_docker_secrets:
+        raise click.UsageError("--docker-secrets goes with --apply")
+    else:
+        written = _write(files, asked, modes)
+    if options.as_json:
+        print_json({"written": written} | printed)
+        return
+    following = init_stack.next_steps(options.config, answers, launcher)
+    if asked.apply:  # on the stream of the progress lines: `docker run` keeps no order between two
+        lines = [*(f"Written: {file}" for file in written), "", *steps, "", *following]
+        say("\n".join(lines), err=True)
+    else:
+        _print(options.config, answers, asked, printed, written)
+        say("\n".join(["", *map(encode.comment, following)]))
+
+
+def _login_steps(
+    grant: Grant, answers: Answers, given: Given, configuration: Configuration
+) -> Iterator[str]:
+    """Yield which login `--apply` made, and the commands for what it could not make."""
+    from bridge.cli.init.grant import SECRET_ID
+    from bridge.keys.durations import duration_text
+    from bridge.model.configuration.settings import AppRole
+    from bridge.report.policy.rules import login_command
+    from bridge.report.setup.stack import PREFIX, docker_secrets
+
+    vault = configuration.settings.vault
+    page = "docs/how-to/rotate-its-own-credential.md"
+    files = {"ca": answers.ca}
+    if not isinstance(vault.auth, AppRole):
+        yield f"Login: {answers.method}, which you have to create:"
+        yield f"  {login_command(configuration.desired, vault)}"
+    else:
+        files |= {what: str(Path(answers.folder, what)) for what in ("role_id", SECRET_ID)}
+        if SECRET_ID not in grant.missing:
+            yield "Login: the existing secret id. `vault-bridge status --vault` shows its expiry."
+        elif ttl := vault.auth.secret_id_ttl:
+            yield f"Login: an AppRole secret id that expires in {duration_text(ttl)} at most."
+            yield f"Rotations stop then, unless you replace it: {page}"
+        else:
+            yield f"Login: an AppRole secret id that does not expire. To rotate it: {page}"
+    names = docker_secrets(answers, given.docker_prefix or PREFIX) if answers.stack else {}
+    for what, name in names.items():
+        if not (given.to_docker_secrets and what in files):
+            words = encode.shell("docker", "secret", "create", name, files.get(what, "FILE"))
+            yield f"Store its {what} in the swarm: {words}"
+
+
+def _tell_former_name(configuration: Configuration) -> None:
+    from bridge.report.policy.script import former_name
+
+    for line in former_name(configuration.desired.instance, configuration.settings.vault):
+        say(line, err=True)
+
+
+# --- the answers ----------------------------------------------------------------------------------
+
+
+def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict[Path, str]]:
+    """Return the answers, the configuration, and its file if that has to be written."""
+    from bridge.report.setup.first_config import config_text
+
+    folder = Path(options.config).absolute().parent
+    if given.existing:
+        from bridge.cli.init.existing import answers_of, refuse_answers
+
+        refuse_answers(options.config)
+        configuration = options.load()
+        answers = answers_of(
+            configuration,
+            run_as=given.run_as,
+            ca=absolute(given.ca),
+            docker_host=given.docker_host,
+        )
+        if given.apply and answers.ca == "FILE":
+            raise click.UsageError("--ca is needed: the configuration has `vault.ca_file`")
+        answers = replace(answers, folder=str(folder)) if answers.stack else answers
+        return _completed(answers, given), configuration, {}
+    answers = _completed(answers_to(given, folder), given)
+    text = config_text(answers)
+    return answers, _parsed(text), {Path(options.config): text}
+
+
+def _completed(answers: Answers, given: Given) -> Answers:
+    """Add the published port, and how `docker` and `vault` would connect."""
+    from bridge.config.docker_context import current_engine
+
+    named = {"DOCKER_HOST": given.docker_host} if given.docker_host else {}
+    keys, _ = current_engine({**os.environ, **named})
+    host = keys.pop("host", answers.docker_host)
+    vault = _from_environment(tls_server_name="VAULT_TLS_SERVER_NAME", proxy="VAULT_PROXY_ADDR")
+    if "@" in vault.get("proxy", ""):
+        raise click.UsageError("$VAULT_PROXY_ADDR has a password, which `init` does not store")
+    if not answers.stack:
+        vault |= _client_certificate()
+    elif _client_certificate() and not given.existing:
+        say(
+            "Note: the bridge does not get your client certificate. Add one to the stack's secrets,"
+            " and set `vault.cert_file` and `vault.key_file`.",
+            err=True,
+        )
+    return replace(
+        answers, vault_keys=vault, docker_host=host, docker_tls=keys, publish=given.publish or 0
+    )
+
+
+def _from_environment(**variables: str) -> dict[str, str]:
+    return {key: value for key, name in variables.items() if (value := os.environ.get(name))}
+
+
+def _client_certificate() -> dict[str, str]:
+    files = _from_environment(cert_file="VAULT_CLIENT_CERT", key_file="VAULT_CLIENT_KEY")
+    return {key: absolute(file) for key, file in files.items()}
+
+
+# --- the files ------------------------------------------------------------------------------------
+
+
+def _parsed(text: str) -> Configuration:
+    """Read a configuration as `run` would. Raises ``ConfigError``, with the keys of each mistake.
+
+    It already contains what the environment would add.
+    """
+    import tempfile
+
+    from bridge.config import load
+
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8", suffix=".yaml") as file:
+        file.write(text)
+        file.flush()
+        try:
+            return load(file.name, {})
+        except ConfigError as error:
+            problems = (Problem("the answers", 0, p.key, p.message) for p in error.problems)
+            raise ConfigError(tuple(problems)) from None
+
+
+def _write(files: dict[Path, str], given: Given, modes: dict[Path, int]) -> list[str]:
+    """Write all files or none; return those that were written.
+
+    If one exists with other content, and ``force`` is not set, this raises ``click.UsageError``;
+    with ``--existing`` the file is named and stays unchanged.
+    """
+    wanted = {file: text for file, text in files.items() if not is_there(file, text.encode())}
+    taken = [str(file) for file in wanted if os.path.lexists(file)]
+    if taken and given.existing and not given.force:
+        say(f"{', '.join(taken)}: there already, and left as it is", err=True)
+        wanted = {file: text for file, text in wanted.items() if str(file) not in taken}
+    elif taken and not given.force:
+        raise click.UsageError(
+            f"{', '.join(taken)}: there already, with another content; nothing is written. Name"
+            " another file with -c, or overwrite it with --force"
+        )
+    for file, text in wanted.items():
+        put(file, text.encode(), modes.get(file, 0o644))
+    return [str(file) for file in wanted]
+
+
+# --- what is written into Vault -------------------------------------------------------------------
+
+
+@contextmanager
+def _granting(
+    configuration: Configuration, answers: Answers, given: Given, token: str
+) -> Iterator[Grant]:
+    """Yield what to write to Vault, and where the credential goes."""
+    from bridge.cli.init.existing import credential_files
+    from bridge.cli.init.grant import DockerSecrets, Files, open_grant
+    from bridge.keys.values import docker_host
+    from bridge.model.configuration.settings import DockerSettings
+    from bridge.report.setup.stack import PREFIX, docker_secrets
+    from bridge.servers.swarm import Swarm
+
+    if answers.stack:  # the bridge's client certificate exists only in its tasks
+        own, settings = _client_certificate(), configuration.settings
+        cert, key = own.get("cert_file", ""), own.get("key_file", "")
+        vault = replace(settings.vault, cert_file=cert, key_file=key)
+        configuration = replace(configuration, settings=replace(settings, vault=vault))
+    if not given.to_docker_secrets:
+        names = {what: Path(answers.folder) / what for what in ("role_id", "secret_id")}
+        if not answers.stack:
+            names |= credential_files(configuration.settings.vault.auth)
+        with open_grant(configuration, token, Files(names), answers.ca, force=given.force) as grant:
+            yield grant
+        return
+    if not answers.stack:
+        raise click.UsageError("--docker-secrets goes with --run-as stack")
+    try:
+        host = docker_host(answers.docker_host)
+    except ValueError as error:
+        raise click.UsageError(f"--docker-host: {error}") from None
+    with closing(Swarm(DockerSettings(host, plaintext=False, **answers.docker_tls))) as swarm:
+        place = DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
+        with open_grant(configuration, token, place, answers.ca, force=given.force) as grant:
+            yield grant
+
+
+def _show(grant: Grant) -> None:
+    say("\n".join(grant.lines()), err=True)
+
+
+def _agreed(grant: Grant, given: Given) -> bool:
+    """Return whether to write; asks on a terminal. Raises ``click.Abort`` if the answer is no."""
+    if grant.writes_something and on_terminal() and not given.yes:
+        click.confirm("Write this?", abort=True, err=True)
+    return grant.writes_something
+
+
+# --- what is printed ------------------------------------------------------------------------------
+
+
+def _printed(
+    config: str, answers: Answers, given: Given, configuration: Configuration
+) -> dict[str, Any]:
+    """Return the output for programs."""
+    from bridge.report.policy import rules as written
+    from bridge.report.setup.stack import PREFIX, secret_commands, stack
+
+    desired, vault = configuration.desired, configuration.settings.vault
+    printed: dict[str, Any] = {
+        "policies": written.policies(desired, vault),
+        "commands": list(written.commands(desired, vault)),
+    }
+    if answers.stack:
+        prefix = given.docker_prefix or PREFIX
+        printed["docker_secrets"] = list(secret_commands(answers, prefix))
+        printed["stack"] = stack(answers, prefix, Path(config).name)
+    return printed
+
+
+def _print(
+    config: str,
+    answers: Answers,
+    given: Given,
+    printed: dict[str, Any],
+    written: list[str],
+) -> None:
+    parts = [
+        encode.comment(
+            f"Written: {', '.join(written)}" if written else f"{config} is as it should be."
+        )
+    ]
+    parts += printed["policies"].values()
+    c = f" -c {encode.shell(config)}"
+    lines = [
+        line.replace("vault-bridge policy", f"vault-bridge{c} policy")
+        for line in (*printed["commands"], *printed.get("docker_secrets", ()))
+    ]
+    parts.append("\n".join(["# The commands that put this in place:", *lines]))
+    if answers.stack and not (given.write_stack or given.publish):
+        parts.append(printed["stack"])
+    say("\n\n".join(part.rstrip("\n") for part in parts))

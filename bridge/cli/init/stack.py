@@ -1,0 +1,100 @@
+"""`init --write-stack`: the files beside the configuration, and what to do with them."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge import __version__, encode
+from bridge.cli.atomic_write import is_there
+from bridge.cli.shared import DEFAULT_CONFIG
+from bridge.errors import SwarmError
+from bridge.runtime.processes import is_launched, this_container
+
+if TYPE_CHECKING:
+    from bridge.cli.init.questions import Given
+    from bridge.config import Configuration
+    from bridge.report.setup.first_config import Answers
+    from bridge.sidecar.launcher import Launcher
+
+
+def launcher_for(config: Path, answers: Answers, given: Given) -> Launcher | None:
+    """Return the launcher to write; None if no stack is written."""
+    from bridge.sidecar.launcher import Launcher
+
+    if not (given.write_stack or given.publish):
+        return None
+    if not answers.stack:
+        raise click.UsageError("--write-stack and --publish go with --run-as stack")
+    name = "bridge" if answers.instance == "default" else f"bridge-{answers.instance}"
+    name = re.sub(r"[^\w-]", "-", name)
+    if is_launched() and (present := Launcher.of(os.environ)).config == config.absolute():
+        name = present.stack
+    if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
+        raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
+    file = config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
+    return Launcher(config, file, given.stack_name or name, given.image or _own_image(answers))
+
+
+def _own_image(answers: Answers) -> str:
+    from bridge.sidecar.engine import PYTHON, open_engine
+
+    if sys.executable == PYTHON and (container := this_container()):
+        with suppress(SwarmError), open_engine(answers.docker_host) as engine:
+            return str(engine.api.inspect_container(container)["Config"]["Image"])
+    return f"vault-swarm-bridge:{__version__}"
+
+
+def files(
+    launcher: Launcher, answers: Answers, given: Given, configuration: Configuration
+) -> tuple[dict[Path, str], dict[Path, int]]:
+    """Return the contents of the files, and the modes of those that need a special one."""
+    import secrets
+
+    from bridge.report.policy.engine import haproxy
+    from bridge.report.setup.first_config import HTTP
+    from bridge.report.setup.stack import PREFIX, stack
+    from bridge.sidecar import publishing
+    from bridge.sidecar.launcher import MODE
+
+    folder, file = launcher.config.parent, launcher.stack_file
+    text = stack(answers, given.docker_prefix or PREFIX, launcher.config.name)
+    found = {file: text, folder / "haproxy.cfg": haproxy(), launcher.file: launcher.text()}
+    token = folder / publishing.TOKEN
+    if answers.publish:
+        http = configuration.settings.http
+        if not http or http.local or http.token_file != answers.file(publishing.TOKEN):
+            raise click.UsageError(f"--publish: first put this line into {launcher.config}: {HTTP}")
+        found[file] = publishing.published(text, answers.publish)
+        if file.exists() and not (given.force or is_there(file, found[file].encode())):
+            raise click.UsageError(f"--publish rewrites {file}: save your edits, and add --force")
+        found[folder / publishing.RULES] = publishing.rules(http.port, tls=bool(http.cert_file))
+        if not token.exists():
+            found[token] = secrets.token_urlsafe(32)
+    return found, {launcher.file: MODE, token: 0o600}
+
+
+def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iterator[str]:
+    """Yield the lines with which `init` ends."""
+    from bridge.sidecar.publishing import TOKEN
+
+    program = encode.shell("vault-bridge", *(("-c", config) if config != DEFAULT_CONFIG else ()))
+    if answers.publish:
+        yield f"The status page will be at port {answers.publish} of each manager."
+        yield f"Log in with any name, and the content of {Path(answers.folder, TOKEN)} as password."
+    yield "Next:"
+    if launcher:
+        if not is_launched():
+            yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
+        yield f"  {encode.shell(launcher.file.name, 'deploy')}"
+    elif answers.stack:
+        yield f"  {program} init --existing --write-stack"
+    else:
+        yield from (f"  {program} check", f"  {program} run")

@@ -1,0 +1,151 @@
+"""The command ``plan``, which shows what would change."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.option_values import STDIO
+from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.errors import Exit
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.model.cycle.memory import Memory
+    from bridge.model.cycle.plan import Plan
+    from bridge.model.cycle.snapshot import Told
+    from bridge.model.cycle.world import World
+    from bridge.model.vault.view import VaultView
+    from bridge.model.versions.source import Source
+
+
+@command
+@click.option("--exit-code", "tell", is_flag=True, help="Exit with 10 where there are changes.")
+@click.option("--now", is_flag=True, help="Plan as `sync --apply-fields` would act.")
+@click.option(
+    "--vault", "ask_vault", is_flag=True, help="Ask Vault, even where a bridge runs here."
+)
+@click.option(
+    "--out",
+    metavar="FILE",
+    type=click.Path(dir_okay=False, path_type=Path, allow_dash=True),
+    help="Write the plan to a file, for `sync --plan FILE`. It contains no value. With `-` it goes"
+    " to stdout, and the summary to stderr.",
+)
+@click.option(
+    "--format",
+    "form",
+    type=click.Choice(["text", "markdown"]),
+    default="text",
+    help="`markdown` is for a comment on a merge request.",
+)
+@click.pass_obj
+def plan(
+    options: Options, *, tell: bool, now: bool, ask_vault: bool, out: Path | None, form: str
+) -> None:
+    """Show what will be done, and what is held and why; change nothing.
+
+    Lines begin with `+` for a Docker secret to create, `~` for a service to roll, and `-` for a
+    removal or revocation. `…` is under way, `!` is held, `x` has failed, and `i` is a notice.
+
+    It also shows the rolls that follow once a version is mirrored. It reads no value, so it counts
+    the contents that nobody has verified yet. With `--verbose` it also shows the bridge's own marks
+    and renewals (`.`), why each change is made, and who asked for it.
+
+    If a bridge runs on this machine or in this container, that bridge reports what it knows about
+    Vault. It asks Vault again if that takes no more than 2 s at `vault.max_rps`, or 15 s with
+    `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
+    paths, which may take long.
+    """
+    from bridge.decide.forecast import foresee
+    from bridge.model.cycle.plan_file import PlanFile
+    from bridge.model.text.times import timestamp
+    from bridge.report.status.exits import exit_code
+    from bridge.report.status.origin import print_view, view_json
+    from bridge.report.status.plan import plan_json, plan_markdown, print_plan
+
+    if out and now:
+        raise click.UsageError("--now and --out exclude each other: apply file fields by `sync`")
+    if out == STDIO and (options.as_json or form != "text"):
+        raise click.UsageError("`--out -` writes to stdout: leave out --json and --format")
+    configuration = options.load(apply_fields=now)
+    desired = configuration.desired
+    world, planned, memory, seen = _planned(configuration, ask_vault=ask_vault)
+    at = time.time()
+    forecast = foresee(desired, world, planned, memory, at)
+    most = desired.rollout.most_in_flight(forecast.counts["roll"])
+    if out:
+        file = PlanFile.of(desired.instance, desired.digest, timestamp(at), forecast.changes)
+        _write(out, file.write())
+    if options.as_json:
+        print_json(plan_json(planned, forecast) | {"vault": view_json(seen)})
+    elif form == "markdown":
+        click.echo(plan_markdown(forecast, max_in_flight=most), nl=False)
+    else:
+        shown = console(stderr=out == STDIO)
+        print_plan(planned, forecast, shown, max_in_flight=most, verbose=options.verbose)
+        print_view(seen, shown, at)
+        if out:
+            shown.print(_written(out, beside=seen is not None))
+    if tell and forecast.changes:
+        sys.exit(Exit.CHANGES)
+    sys.exit(exit_code(forecast))
+
+
+def _write(out: Path, text: str) -> None:
+    """Write a plan to a file that only its owner reads, or to stdout."""
+    from bridge.cli.atomic_write import put
+
+    if out == STDIO:
+        click.echo(text, nl=False)
+    elif not out.parent.is_dir():
+        raise click.UsageError(f"{out}: there is no folder {out.parent}")
+    else:
+        put(out, text.encode(), 0o600)
+
+
+def _written(out: Path, *, beside: bool) -> str:
+    """Return where the plan is, and how it is carried out.
+
+    Args:
+        beside: Whether a bridge runs here, which carries out all of it by itself.
+    """
+    where = "stdout" if out == STDIO else out
+    if beside:
+        return f"Written to {where}, for a review only: the bridge that runs here does not wait."
+    return f"Written to {where}; `vault-bridge sync --plan {out}` carries out this plan."
+
+
+def _planned(
+    configuration: Configuration, *, ask_vault: bool
+) -> tuple[World, Plan, Memory, Told | None]:
+    """Plan with what the bridge that runs here knows, or else with Vault's own answers."""
+    from bridge.operate.daemon_client import plan_beside
+
+    found = None if ask_vault else plan_beside(configuration, asking(configuration), fresh=True)
+    if found is not None:
+        world, planned, told = found
+        return world, planned, told.memory, told
+    with open_loop(configuration) as loop:
+        world, planned = loop.plan()
+        return world, planned, loop.memory, None
+
+
+def asking(configuration: Configuration) -> Callable[[Sequence[Source]], VaultView]:
+    """Return a function that asks Vault for some paths, with its own login."""
+
+    def ask(sources: Sequence[Source]) -> VaultView:
+        from bridge.observe.vault.read import look_at_vault
+        from bridge.servers.vault import Vault
+        from bridge.sources.units import Units
+
+        with closing(Vault(configuration.settings.vault)) as vault:
+            return look_at_vault(vault, Units(sources), time.time())
+
+    return ask

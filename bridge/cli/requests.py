@@ -1,0 +1,285 @@
+"""The commands of operators. Each writes a wish, and needs only Docker."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from functools import update_wrapper
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from bridge import encode
+from bridge.cli.completion import configured, unmapped
+from bridge.cli.option_values import seconds, version_or_name
+from bridge.cli.output import say
+from bridge.cli.shared import OptionalValue, Options, command, print_json
+from bridge.errors import ConfigError, Exit
+from bridge.model.stored.requests import Until
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.model.configuration.desired import Desired
+    from bridge.model.configuration.settings import DockerSettings
+    from bridge.model.cycle.plan import Plan
+    from bridge.operate.requests import Operator
+    from bridge.servers.swarm import Swarm
+
+_REASON = click.Option(
+    ["--reason"], default="", help="Why, in up to 1,000 characters; it is stored and shown."
+)
+_WAIT = click.Option(["--wait"], is_flag=True, help="Wait until it is carried out.")
+_WAIT_UNTIL = OptionalValue(
+    ["--wait"],
+    alone=Until.ROLLED.value,
+    type=click.Choice([until.value for until in Until]),
+    metavar="[=rolled|ended]",
+    help="Wait until services are rolled; `=ended`: until the former credential is invalid too.",
+)
+_TIMEOUT = click.Option(
+    ["--timeout"],
+    metavar="DURATION",
+    default="10m",
+    show_default=True,
+    callback=seconds,
+    help="How long --wait waits at most.",
+)
+
+
+def _wish(
+    wait: click.Option | None = _WAIT,
+    *,
+    back: bool = False,
+    afresh: bool = False,
+    urgent: bool = False,
+) -> Callable[[Callable[..., str]], click.Command]:
+    """Make a command of a function that writes a wish for the secret ``name``.
+
+    The function gets the operator and, by name, the command's arguments and ``reason``. It returns
+    what was requested, in words, which the command prints before it waits.
+
+    Args:
+        wait: The option that lets the command wait; None if there is nothing to wait for.
+        back: Whether it rolls services back, so that newer versions are set aside afterwards.
+        afresh: Whether a leased credential may be replaced again after it.
+        urgent: Whether it works with a configuration that has mistakes, if these do not concern
+            which bridge and which swarm are meant: an incident must not wait for their correction.
+    """
+    options = (_REASON, wait, _TIMEOUT) if wait else (_REASON,)
+
+    def made(ask: Callable[..., str]) -> click.Command:
+        return command(_asking(ask, back=back, afresh=afresh, urgent=urgent), *options)
+
+    return made
+
+
+def _asking(
+    ask: Callable[..., str], *, back: bool, afresh: bool, urgent: bool
+) -> Callable[..., None]:
+    """Return a function that writes the wish, reports it, and follows it with ``--wait``.
+
+    Its exit code is then that of what followed: a roll that failed, or something that is held.
+    """
+
+    def write(
+        options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **given: Any
+    ) -> None:
+        from bridge.operate.requests import Operator
+        from bridge.runtime.processes import this_account
+        from bridge.servers.swarm import Swarm
+
+        configuration, desired, docker = _load(options, urgent=urgent)
+        with closing(Swarm(docker)) as swarm:
+            operator = Operator(swarm, desired, by=this_account())
+            asked = ask(operator, **given)
+            if not options.as_json:
+                say(asked)
+            code = None
+            try:
+                if wait and configuration is None:
+                    say("Not waited for: that needs the whole configuration.", err=True)
+                    code = Exit.USAGE
+                elif wait and configuration:
+                    until = Until(wait) if isinstance(wait, str) else Until.ROLLED
+                    name = given["name"]
+                    plan = _follow(
+                        options, configuration, swarm, name, timeout, until, afresh=afresh
+                    )
+                    code = _judge(options, plan, name, back=back)
+            finally:
+                done = code == Exit.DONE
+                if options.as_json:
+                    print_json({"asked": asked, "done": done})
+                elif done:
+                    say("Done.")
+        sys.exit(code or Exit.DONE)
+
+    return update_wrapper(click.pass_obj(write), ask)
+
+
+def _load(
+    options: Options, *, urgent: bool
+) -> tuple[Configuration | None, Desired, DockerSettings]:
+    """Return the configuration, and what a command needs of it, which may be right where it is not.
+
+    Raises:
+        ConfigError: It has mistakes, and the command is not urgent or they concern what it needs.
+    """
+    from bridge.config import load_swarm
+    from bridge.model.configuration.desired import Desired
+
+    try:
+        configuration = options.load()
+    except ConfigError as mistakes:
+        if not urgent:
+            raise
+        part = load_swarm(options.config, os.environ, mistakes)
+        say(f"{mistakes}\nThis command does without the rest of the file.", err=True)
+        return None, Desired(instance=part.instance, secrets=()), part.docker
+    return configuration, configuration.desired, configuration.settings.docker
+
+
+def _follow(
+    options: Options,
+    configuration: Configuration,
+    swarm: Swarm,
+    name: str,
+    timeout: float,
+    until: Until,
+    *,
+    afresh: bool,
+) -> Plan:
+    """Wait until a wish was carried out, and return the plan after it.
+
+    It shows the progress on a terminal, and otherwise prints it as lines. With ``--json`` it prints
+    none, since a program expects one document.
+    """
+    from bridge.operate.follow import follow
+
+    screen = options.screen(only=name)
+    screen.configure(configuration)
+    tell = _quiet if options.as_json else screen.wait_for if screen.live else say
+    with closing(screen):
+        return follow(
+            swarm,
+            configuration.desired,
+            name,
+            timeout,
+            until=until,
+            afresh=afresh,
+            tell=tell,
+            show=screen.publish,
+        )
+
+
+def _judge(options: Options, plan: Plan, name: str, *, back: bool) -> Exit:
+    """Return the exit code of a command that was carried out; print what failed or is held."""
+    from bridge.report.status.exits import exit_code, outcome
+    from bridge.report.status.table import words_of
+
+    ended = outcome(plan, name, back=back)
+    code = exit_code(ended)
+    if code != Exit.DONE and not options.as_json:
+        for line in words_of(*ended.conditions, holds=ended.holds):
+            say(encode.line(line), err=True)
+    return code
+
+
+def _quiet(_text: str) -> None:
+    """Print nothing."""
+
+
+@_wish(wait=None, urgent=True)
+@click.argument("name", default="", shell_complete=configured)
+def pause(operator: Operator, *, name: str, reason: str) -> str:
+    """Pause the rollouts of one secret, or of all.
+
+    Versions are still mirrored, and leases are still renewed. Failed rollouts are still rolled
+    back, and `rollback` still works. Needs only the swarm.
+    """
+    return operator.pause(name, reason)
+
+
+@_wish(afresh=True, urgent=True)
+@click.argument("name", default="", shell_complete=configured)
+def resume(operator: Operator, *, name: str, reason: str) -> str:
+    """Lift the pause of one secret, or of all; if nothing is paused, undo the `rollback`.
+
+    If a secret is both paused and rolled back, a second `resume` undoes the rollback.
+    """
+    return operator.resume(name, reason)
+
+
+@_wish(back=True, urgent=True)
+@click.argument("name", shell_complete=configured)
+@click.option(
+    "--to",
+    metavar="N",
+    callback=version_or_name,
+    help="Rollback target: a version, or a Docker secret's name. Default: the one before, or an"
+    " earlier one if a service has failed on that.",
+)
+def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
+    """Roll services back to version N, and keep them there.
+
+    They stay there until Vault has a version newer than those set aside, or until `resume`. Without
+    `--to`, each further `rollback` goes back one version more. Needs only the swarm.
+    """
+    return operator.rollback(name, to, reason)
+
+
+@_wish(afresh=True, urgent=True)
+@click.argument("name", shell_complete=configured)
+def retry(operator: Operator, *, name: str, reason: str) -> str:
+    """Retry a failed or blocked rollout now."""
+    return operator.retry(name, reason)
+
+
+@_wish(wait=_WAIT_UNTIL)
+@click.argument("name", shell_complete=configured)
+@click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
+@click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
+def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reason: str) -> str:
+    """Create a new generation of a leased credential, and roll its services to it.
+
+    The former credential expires `lease.grace` after its last task has exited. Needs only the
+    swarm.
+    """
+    return operator.rotate(name, reason, at_once=now, first=revoke_first)
+
+
+@_wish()
+@click.argument("name", shell_complete=configured)
+def resync(operator: Operator, *, name: str, reason: str) -> str:
+    """Recreate the current version with the present `format`, `template` and so on, and roll it.
+
+    A version that was created with the same settings stays as it is. Needs only the swarm.
+    """
+    return operator.resync(name, reason)
+
+
+@_wish()
+@click.argument("name", default="", shell_complete=configured)
+@click.option(
+    "--all-waves",
+    is_flag=True,
+    help="Do not wait for earlier waves.",
+)
+def approve(operator: Operator, *, name: str, all_waves: bool, reason: str) -> str:
+    """Allow the newest version to be rolled to more services than `limits.max_services`.
+
+    Without NAME, approve every version that waits for approval.
+    """
+    return operator.approve(name, reason, all_waves=all_waves)
+
+
+@_wish(wait=None)
+@click.argument("name", shell_complete=unmapped)
+def forget(operator: Operator, *, name: str, reason: str) -> str:
+    """Remove the versions of a secret that is no longer in the configuration.
+
+    Each is removed as soon as nothing refers to it.
+    """
+    return operator.forget(name, reason)

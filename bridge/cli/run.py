@@ -1,0 +1,133 @@
+"""The command ``run``, which rotates until it is stopped."""
+
+from __future__ import annotations
+
+import signal
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge import __version__
+from bridge.cli.shared import Options, command, console, open_loop
+from bridge.errors import ConfigError, Exit
+from bridge.model.reporting.events import Event
+from bridge.runtime import logs
+
+if TYPE_CHECKING:
+    from bridge.cli.screen import Screen
+    from bridge.loop.controller import Loop
+
+
+@command
+@click.pass_obj
+def run(options: Options) -> None:
+    """Run as a service until stopped.
+
+    On SIGTERM or SIGINT it exits within seconds and hands over to another bridge: it abandons reads
+    and waits, and completes a write in flight. SIGHUP makes it read the configuration again.
+
+    On a terminal it shows the services that it rolls, and otherwise logs only problems and news.
+    With `--log-format` or `--log-level` it logs everything, as it does without a terminal.
+    """
+    from bridge.evidence.auditor import Unwritten
+    from bridge.health.endpoint import answering
+    from bridge.health.heartbeat import Heartbeat
+    from bridge.model.reporting.vitals import judge
+    from bridge.operate.daemon_client import tell
+    from bridge.publish import Publishing
+    from bridge.publish.sinks import outlets
+    from bridge.publish.vault_status import VaultStatus
+    from bridge.runtime.processes import refuse_new_privileges
+    from bridge.servers.vault import Vault
+
+    # A stop is no failure, also before the loop heeds it and while the configuration is read again.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.DONE))
+    refuse_new_privileges()
+    screen = options.screen(table=False) if options.is_watched else None
+    log = logs.logger()
+    configuration = options.load()
+    log.info(
+        Event.STARTED,
+        program_version=__version__,
+        secrets=len(configuration.desired.secrets),
+    )
+    vault = Vault(configuration.settings.vault)
+    pulse = Heartbeat()
+    status = VaultStatus(lambda: vault, log)
+    publishing = Publishing((*outlets(pulse, log), status, *([screen] if screen else [])), log)
+    hangups, unwritten = _Hangups(), Unwritten()
+    while True:
+        publishing.configure(configuration)
+        with (
+            open_loop(configuration, vault, pulse, publishing.publish, unwritten) as loop,
+            answering(
+                configuration.desired.instance,
+                lambda: judge(*pulse.look()),
+                partial(tell, loop, configuration.settings.vault),
+            ),
+        ):
+            hangups.end(loop)
+            if screen:
+                screen.is_ending = partial(getattr, loop, "ended")
+            loop.run()
+        if loop.ended or not hangups.came:
+            break
+        hangups.came = False
+        try:
+            former, configuration = configuration, options.load()
+            pulse.refused = ()
+            log.info(Event.CONFIGURATION_RELOADED)
+            if configuration.settings.vault != former.settings.vault:
+                status.close()  # while its login is valid
+                vault.close()
+                vault = Vault(configuration.settings.vault)
+        except ConfigError as error:
+            pulse.refused = tuple(map(str, error.problems))
+            for problem in error.problems:
+                log.warning(Event.CONFIGURATION_REJECTED, message=str(problem))
+    publishing.close()
+    vault.close()
+    log.info(Event.STOPPED)
+    if screen:
+        _end(screen)
+
+
+def _end(screen: Screen) -> None:
+    """Print the state of all secrets after a bridge on a terminal was stopped."""
+    from bridge.report.status.table import print_status
+    from bridge.report.terminal.progress import left_over
+
+    if screen.conditions:
+        print_status(screen.conditions, console(), time.time())
+    if screen.seen.rolls:
+        screen.conclude(left_over(screen.seen, "Interrupted."))
+
+
+class _Hangups:
+    """SIGHUPs. Each ends the current loop, so that another one begins with the new configuration.
+
+    If one comes between two loops, it ends the next loop at once, since the file may have changed
+    again.
+
+    Attributes:
+        came: Whether one came since this was last reset.
+    """
+
+    def __init__(self) -> None:
+        self.came = False
+        self._interrupt: Callable[[], object] = lambda: None
+        signal.signal(signal.SIGHUP, self._on_hangup)
+
+    def _on_hangup(self, *_: object) -> None:
+        self.came = True
+        self._interrupt()
+
+    def end(self, loop: Loop) -> None:
+        """End this loop at the next SIGHUP, or now if one has come already."""
+        self._interrupt = loop.interrupt
+        if self.came:
+            loop.interrupt()

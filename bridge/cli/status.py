@@ -1,0 +1,295 @@
+"""The command that shows the state of all secrets as a table, or of one secret in full."""
+
+from __future__ import annotations
+
+import sys
+import time
+from contextlib import closing
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.completion import configured
+from bridge.cli.output import say
+from bridge.cli.plan import asking
+from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.errors import NO_ANSWER, Exit
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+    from bridge.config import Configuration
+    from bridge.model.configuration.desired import Desired
+    from bridge.model.cycle.conditions import Condition
+    from bridge.model.cycle.leadership import Holder
+    from bridge.model.cycle.plan import Plan
+    from bridge.model.cycle.snapshot import Told
+    from bridge.model.swarm.view import SwarmView
+
+REFRESH = 2.0
+"""Seconds between two tables of `status --watch`."""
+
+_CLEAR = "\x1b[2;1H\x1b[J\x1b[H\x1b[2K"
+"""Erases from the second line on, then the first one, where the cursor stays. Terminals such as
+tmux copy a screen that is erased at once to the scroll-back."""
+
+
+@command
+@click.argument("name", metavar="[NAME]", default="", shell_complete=configured)
+@click.option("--vault", "ask_vault", is_flag=True, help="Ask Vault, even where a bridge leads.")
+@click.option(
+    "--wide",
+    is_flag=True,
+    help="Show also the versions that are kept, and when Vault made the one in use.",
+)
+@click.option("--all", "whole", is_flag=True, help="On a terminal, list all of many secrets.")
+@click.option("--watch", is_flag=True, help="Refresh every 2 s, until interrupted.")
+@click.pass_obj
+def status(
+    options: Options, *, name: str, ask_vault: bool, wide: bool, whole: bool, watch: bool
+) -> None:
+    """Show the state of each secret and its services; with NAME, one secret in full.
+
+    Secrets that need attention come first, with advice below the table. TASKS shows how many
+    tasks run with the service's version, and how many it should have. CHANGED is the time since the
+    last roll, mark or new version. With NAME it shows each version, when Vault created it and which
+    services have it, the rolls, and the marks with who set them and why. A
+    narrow terminal gets fewer columns. With more than 20 secrets, a terminal gets only those that
+    need attention or are changing, and the number of the others; `--all` lists them too. With
+    `--watch`, a terminal that has too few lines for all gets the first ones.
+
+    If a bridge leads, the command needs only the swarm, except for leased credentials: it asks the
+    bridge that runs here, or else Vault, when their leases expire. Without `--vault` it does not
+    ask Vault if that would take more than 2 s at `vault.max_rps`, and with `--watch` it never does.
+    Within the same limits, with `poll.interval: auto`, a bridge that runs here reads Vault first.
+    """
+    if watch and (options.as_json or ask_vault):
+        raise click.UsageError(
+            "--watch shows the swarm's side on a terminal: no --json, no --vault"
+        )
+    if not watch:
+        seen = _look(options.load(), ask_vault=ask_vault)
+        if options.as_json:
+            _print_json(seen, name)
+        else:
+            _print(seen, name, console(), wide=wide, whole=whole)
+        sys.exit(_code(seen, name))
+    try:
+        _watch(options, name, wide=wide, whole=whole)
+    except KeyboardInterrupt:
+        if sys.stdout.isatty():
+            click.echo()  # the prompt is not to follow on ^C
+
+
+def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
+    """Print again and again. A terminal gets the top of it in place, and never scrolls for that.
+
+    Nothing has to be restored, however the command ends.
+    """
+    from bridge.report.terminal.rows import top_of
+
+    begun = scrolled = False
+    while True:
+        try:
+            seen, out = _look(options.load(), only_swarm=True), console()
+        except NO_ANSWER as error:
+            if not begun:
+                raise
+            say(f"Error: {error}", err=True)  # the next table replaces it
+            time.sleep(REFRESH)
+            continue
+        begun = True
+        if out.is_dumb_terminal or not sys.stdout.isatty():
+            _print(seen, name, out, wide=wide, whole=whole)
+        else:
+            width, height = out.size
+            with out.capture() as captured:
+                _print(seen, name, out, wide=wide, whole=whole)
+            # What was on the screen before is moved up, once: it stays in the scroll-back.
+            up = "" if scrolled else "\n" * (height - 1)
+            scrolled = True
+            top = top_of(captured.get(), width, height - 1)  # the cursor has the last row
+            click.echo(f"{up}{_CLEAR}{top}", nl=False)
+        time.sleep(REFRESH)
+
+
+@dataclass(frozen=True, slots=True)
+class _Seen:
+    """The result of one look."""
+
+    desired: Desired
+    view: SwarmView
+    holder: Holder | None
+    shown: _Shown
+    now: float
+
+    def one(self, name: str) -> Condition:
+        """Return the condition of one secret. Raises ``click.UsageError`` if there is none."""
+        from bridge.model.text.suggestions import nearest
+
+        found = {condition.name: condition for condition in self.shown.plan.conditions}
+        if name in found:
+            return found[name]
+        meant = nearest(name, found)
+        hint = f"did you mean {meant}?" if meant else "`vault-bridge status` lists them all"
+        raise click.UsageError(f"there is no secret {name}: {hint}")
+
+
+def _look(
+    configuration: Configuration, *, ask_vault: bool = False, only_swarm: bool = False
+) -> _Seen:
+    from bridge.decide.awaited import obstacle
+    from bridge.leader.lease import holder_of
+    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.operate.daemon_client import PATIENCE
+    from bridge.report.status.pending import with_who_begins
+    from bridge.servers.swarm import Swarm
+
+    desired, now = configuration.desired, time.time()
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        holder = holder_of(swarm, desired.instance)
+        leading = holder if holder and holder.leads(now) and holder.goes_by(desired) else None
+        slow = len(desired.sources) > PATIENCE * configuration.settings.vault.max_rps or only_swarm
+        view = look_at_swarm(swarm, desired.instance, now)
+        inferred = _without_vault(view, desired, leading, now) if leading or slow else None
+    shown = _shown(configuration, inferred, ask_vault=ask_vault, slow=slow)
+    leader = holder.host if holder and holder.leads(now) else ""
+    seen = leading.seen if leading else {}
+    obstacles = {
+        name: obstacle(name, wish, view.mirrors_of(desired.instance, name), view, seen, shown.plan)
+        for name, wish in view.wishes.items()
+    }
+    plan = with_who_begins(shown.plan, view.wishes, leader, obstacles)
+    shown = replace(shown, plan=plan)
+    return _Seen(desired, view, holder, shown, now)
+
+
+def _code(seen: _Seen, name: str) -> Exit:
+    from bridge.report.status.exits import exit_code
+
+    plan = seen.shown.plan
+    if name:
+        holds = tuple(hold for hold in plan.holds if hold.secret in ("", name))
+        plan = replace(plan, holds=holds, conditions=(seen.one(name),))
+    return exit_code(plan)
+
+
+def _print_json(seen: _Seen, name: str) -> None:
+    from bridge.report.status.one_secret import one_json
+    from bridge.report.status.origin import credential_json, leader_json, view_json
+    from bridge.report.status.table import status_json
+
+    shown = seen.shown
+    more = {"leader": leader_json(seen.holder), "credential": credential_json(shown.ends)}
+    vault = {"vault_asked": shown.asked, "vault": view_json(shown.told, asked=shown.asked)}
+    if not name:
+        print_json(status_json(shown.plan.conditions) | more | vault)
+        return
+    condition = seen.one(name)
+    secrets = status_json([condition])
+    secrets["secrets"][0] |= one_json(condition, seen.view, seen.desired.instance)
+    print_json(secrets | more | vault)
+
+
+def _print(seen: _Seen, name: str, out: Console, *, wide: bool, whole: bool) -> None:
+    from bridge.decide.inferred import with_mirrored
+    from bridge.report.status.one_secret import print_one
+    from bridge.report.status.origin import has_leases, print_credential, print_leader, print_view
+    from bridge.report.status.table import print_status
+
+    shown, now = seen.shown, seen.now
+    conditions = (seen.one(name),) if name else shown.plan.conditions
+    if name:
+        known = with_mirrored(seen.desired, seen.view)
+        sources = {secret.name: str(secret.source) for secret in known.secrets}
+        source, instance = sources.get(name, ""), seen.desired.instance
+        print_one(
+            conditions[0], seen.view, instance, out, now, holds=shown.plan.holds, source=source
+        )
+    else:
+        print_status(conditions, out, now, holds=shown.plan.holds, wide=wide, whole=whole)
+    asked = shown.asked or shown.told is not None
+    print_leader(seen.holder, out, now, leased=has_leases(conditions), asked=asked)
+    print_view(shown.told, out, now, command="status")
+    print_credential(shown.ends, out, now)
+
+
+@dataclass(frozen=True, slots=True)
+class _Shown:
+    """What ``status`` shows.
+
+    Attributes:
+        told: What a bridge that runs here reported about Vault, if one did.
+        asked: Whether Vault was asked.
+        ends: When the bridge's own credential for Vault ends, if Vault was asked and reports it.
+    """
+
+    plan: Plan
+    told: Told | None = None
+    asked: bool = False
+    ends: float | None = None
+
+
+def _shown(
+    configuration: Configuration, inferred: Plan | None, *, ask_vault: bool, slow: bool
+) -> _Shown:
+    """Return what the swarm shows if that is enough, else also what a bridge or Vault reports.
+
+    Args:
+        inferred: What the swarm shows; None if no bridge leads, since it then shows too little.
+        ask_vault: Ask Vault in any case.
+        slow: Whether asking Vault takes too long, unless ``ask_vault`` is set.
+    """
+    from bridge.operate.daemon_client import plan_beside
+
+    leases = _has_leases(configuration.desired)
+    # With `auto`, the swarm may learn of a write to Vault only half a minute later.
+    lags = configuration.settings.poll_interval is None and not slow
+    if inferred and not (ask_vault or leases or lags):
+        return _Shown(inferred)
+    beside = None if ask_vault else plan_beside(configuration, asking(configuration), fresh=lags)
+    if beside:
+        return _Shown(*beside[1:])
+    if inferred and (slow or not leases) and not ask_vault:
+        return _Shown(inferred)
+    planned, ends = _with_vault(configuration, None if ask_vault else inferred)
+    return _Shown(planned, asked=planned is not inferred, ends=ends)
+
+
+def _has_leases(desired: Desired) -> bool:
+    """Return whether there are leases, since only Vault knows how long they last."""
+    return any(secret.leased or secret.content.lease for secret in desired.secrets)
+
+
+def _without_vault(view: SwarmView, desired: Desired, leading: Holder | None, now: float) -> Plan:
+    """Plan with the swarm alone. It does not show when leases end, so none are returned.
+
+    Args:
+        leading: The bridge that leads with this configuration, if there is one. It reports what it
+            cannot use in Vault, which is shown too.
+    """
+    from bridge.decide.cycle import decide
+    from bridge.decide.inferred import infer_vault
+    from bridge.model.cycle.memory import Memory
+    from bridge.model.cycle.world import World
+
+    vault = infer_vault(desired, view, now, leading.seen if leading else None)
+    planned = decide(desired, World(vault, view), Memory(), now)
+    conditions = tuple(replace(condition, leases=()) for condition in planned.conditions)
+    return replace(planned, conditions=conditions)
+
+
+def _with_vault(configuration: Configuration, otherwise: Plan | None) -> tuple[Plan, float | None]:
+    """Plan with both servers; also return when the bridge's own credential for Vault ends.
+
+    Args:
+        otherwise: What to show if Vault refuses this command's login. The leading bridge has its
+            own login, which may well work.
+    """
+    with open_loop(configuration) as loop:
+        world, planned = loop.plan()
+        ends = loop.credential_end()
+    if otherwise is not None and world.vault.login_refused:
+        return otherwise, ends
+    return planned, ends

@@ -1,0 +1,108 @@
+"""The command ``sync``, which rotates until nothing is left to do."""
+
+from __future__ import annotations
+
+import sys
+import time
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.option_values import STDIO, seconds
+from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.errors import Cancelled, Exit
+from bridge.runtime import logs
+
+if TYPE_CHECKING:
+    from bridge.model.cycle.plan_file import PlanFile
+
+
+@command
+@click.option(
+    "--timeout",
+    metavar="DURATION",
+    callback=seconds,
+    help="Time after which it gives up; without this option it never does.",
+)
+@click.option(
+    "--apply-fields",
+    is_flag=True,
+    help="Roll services whose target, uid, gid or mode changed in the configuration at once;"
+    " the bridge that leads does it.",
+)
+@click.option(
+    "--plan",
+    "file",
+    metavar="FILE",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path, allow_dash=True),
+    help="Carry out the plan that `plan --out FILE` wrote, and nothing else; refuse it where"
+    " something else is due by now. `-` reads it from stdin.",
+)
+@click.pass_obj
+def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: Path | None) -> None:
+    """Run cycles until nothing is left to do, then show the state of each secret.
+
+    On a terminal, each service that is being rolled has a line with its tasks on the new and the
+    old version, and the time. Without a terminal, each step is logged. If another bridge leads,
+    `sync` follows its progress.
+    """
+    from bridge.model.cycle.leadership import TTL
+    from bridge.publish import Publishing
+    from bridge.publish.vault_status import VaultStatus
+    from bridge.report.status.exits import exit_code
+    from bridge.report.status.origin import has_leases, print_leader
+    from bridge.report.status.table import print_status, status_json
+    from bridge.report.terminal.progress import left_over
+    from bridge.servers.vault import Vault
+
+    if file and apply_fields:
+        raise click.UsageError("--plan and --apply-fields exclude each other")
+    reviewed = _reviewed(file) if file else None
+
+    screen = options.screen(first="Looking at Vault and the swarm")
+    configuration = options.load()
+    vault, log = Vault(configuration.settings.vault), logs.logger()
+    status = VaultStatus(lambda: vault, log)
+    publishing = Publishing([screen, status], log)  # so that no terminal ends a rotation
+    publishing.configure(configuration)
+    plan, finished = None, False
+    with (
+        closing(vault),
+        closing(publishing),
+        open_loop(configuration, vault) as loop,
+        suppress(Cancelled),
+    ):
+        screen.is_ending = lambda: loop.ended
+        plan, finished = loop.sync(
+            timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed
+        )
+        if finished:
+            status.close(patience=TTL)  # no later cycle catches up
+    conditions = plan.conditions if plan else ()
+    if options.as_json:
+        print_json(status_json(conditions) | {"finished": finished})
+    elif plan:
+        print_status(conditions, console(), time.time(), holds=plan.holds)
+        if has_leases(conditions) and not loop.leader:
+            print_leader(None, console(), time.time(), leased=True)
+    if not finished:
+        why = "Interrupted." if loop.ended else "Not finished in time."
+        screen.conclude(left_over(screen.seen, why, planned=reviewed is not None))
+    code = exit_code(plan) if plan else Exit.HELD
+    sys.exit(code if finished else max(code, Exit.HELD))
+
+
+def _reviewed(file: Path) -> PlanFile:
+    """Read a plan. Raises ``click.UsageError`` if the file is no plan."""
+    from bridge.model.cycle.plan_file import PlanFile
+    from bridge.runtime.text_files import MIB, read_text
+
+    try:
+        return PlanFile.read(
+            read_text(sys.stdin.buffer if file == STDIO else file, limit=256 * MIB)
+        )
+    except (OSError, ValueError) as error:
+        why = error.strerror if isinstance(error, OSError) else error
+        raise click.UsageError(f"{'stdin' if file == STDIO else file}: {why}") from None

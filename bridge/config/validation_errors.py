@@ -1,0 +1,80 @@
+"""What pydantic refuses, as a user is told: where it stands, and what is needed there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from pydantic import ValidationError
+
+from bridge.config.editor_schema import keys_at
+from bridge.config.yaml_file import Source
+from bridge.config.yaml_parser import Key
+from bridge.errors import Problem
+from bridge.model.text.suggestions import nearest
+
+_WORDS = {
+    "missing": "it is needed",
+    "string_type": "text is needed; put it in quotes",
+    "string_too_short": "it is empty",
+    "int_type": "a whole number is needed",
+    "int_parsing": "a whole number is needed",
+    "float_type": "a number is needed",
+    "float_parsing": "a number is needed",
+    "bool_type": "true or false is needed, without quotes",
+    "list_type": "a list is needed",
+    "dict_type": "a mapping is needed",
+    "model_type": "a mapping is needed",
+    "model_attributes_type": "a mapping is needed",
+    "union_tag_not_found": "`method` is needed: token, approle, jwt or cert",
+    "union_tag_invalid": "`method` is one of token, approle, jwt, cert",
+}
+
+
+def translated(source: Source, error: ValidationError) -> Iterator[Problem]:
+    """Yield what pydantic found, at the keys of the file and in the words of its users."""
+    for detail in error.errors(include_url=False, include_input=False):
+        key = _key(source.data, detail["loc"])
+        yield source.problem(key, _words(key, detail["type"], detail))
+
+
+def _key(data: Any, location: tuple[str | int, ...]) -> Key:
+    """Turn pydantic's location into the file's: union tags and ``[key]`` are not in the file."""
+    key: list[str | int] = []
+    for position, part in enumerate(location):
+        is_last = position == len(location) - 1
+        if part == "[key]" or (isinstance(part, int) and not isinstance(data, list)):
+            continue  # a file that is no list of files is validated as one
+        if isinstance(data, dict):
+            if part not in data and not is_last:
+                continue
+            data = data.get(str(part))
+        elif isinstance(data, list) and isinstance(part, int) and part < len(data):
+            data = data[part]
+        key.append(part)
+    return tuple(key)
+
+
+def _words(key: Key, kind: str, detail: Any) -> str:
+    context = detail.get("ctx") or {}
+    if kind == "extra_forbidden":
+        known = keys_at(key[:-1])
+        close = nearest(str(key[-1]), known)
+        if close:
+            return f"unknown key; did you mean `{close}`?"
+        return f"unknown key; known here: {', '.join(known)}"
+    if kind == "value_error":
+        return str(context["error"])
+    if kind == "literal_error":
+        return f"one of {str(context['expected']).replace(chr(39), '')} is needed"
+    if kind in {"greater_than_equal", "greater_than"}:
+        least = context.get("ge", context.get("gt"))
+        return f"a number {'from' if 'ge' in context else 'above'} {least} is needed"
+    if kind in {"too_short", "too_long"}:
+        return f"{context.get('min_length', context.get('max_length'))} at {_MOST[kind]}"
+    if kind == "dict_type" and key[-1:] == ("services",):
+        return "a mapping of services to files is needed, as in `shop_api: {}`"
+    return _WORDS.get(kind) or str(detail["msg"])
+
+
+_MOST = {"too_short": "least", "too_long": "most"}

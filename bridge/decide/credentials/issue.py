@@ -1,0 +1,118 @@
+"""What is the next generation of a credential: its number, its name, its static role?"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import count
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.due import asked_in_vault
+from bridge.decide.credentials.stage import Generation, Stage, forced_from
+from bridge.decide.credentials.usable import failed, is_suspect
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument
+from bridge.model.stored.requests import Do, asked_for
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.labels import SHAPE, TRIES, VANISHED
+
+VANISHED_WITHIN = 3600.0
+"""Seconds for which a lease that vanished counts."""
+
+
+def recently_vanished(mirror: SecretVersion, known: Context) -> list[str]:
+    """Return when generations before this one vanished, as far as that still counts."""
+    noted = mirror.leased.vanished if mirror.leased else ()
+    since = known.memory.since
+    after = known.now - VANISHED_WITHIN
+    return [at for at in noted if since(mirror.id, moment(at), known.now) > after]
+
+
+def mint(
+    target: Target,
+    found: Sequence[Generation],
+    reason: Reason,
+    why: str,
+    known: Context,
+) -> MintGeneration:
+    """Return the action that makes a new generation; its number and its name are free."""
+    secret = target.secret
+    newest = found[0].mirror if found else None
+    last = max((m.identity.version for m in target.own), default=0)
+    taken = known.swarm.secret_by_lower_name
+    version = next(n for n in count(last + 1) if f"{secret.name}_v{n}".lower() not in taken)
+    in_use = (g.mirror.leased for g in found if g.live and not _is_left(g.mirror, known))
+    role, rotate = secret.source.next_role(
+        newest.leased if newest else None,
+        next(in_use, newest.leased if newest else None),
+        vanished=bool(found) and found[0].stage == Stage.VANISHED,
+    )
+    document = known.vault.paths.get(secret.source)
+    if newest is None and isinstance(document, StaticDocument):
+        role, rotate = _first_role(role, document)
+    labels = {SHAPE: secret.content.shape, **_history(newest, reason, known)}
+    labels |= _asked(target, newest, reason, known)
+    return MintGeneration(
+        secret=secret.name,
+        source=secret.source,
+        version=version,
+        content=secret.content,
+        docker_name=f"{secret.name}_v{version}",
+        labels=labels,
+        reason=reason,
+        why=why,
+        role=role,
+        rotate=rotate,
+        precheck=secret.precheck,
+        untried=bool(found) and not any(_lasts(generation, known) for generation in found),
+    )
+
+
+def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
+    """Return the static role of the first generation, and whether it is rotated for that.
+
+    Vault may not know the password of a role that it never rotated, and services may use it. A pair
+    begins with its second role then.
+    """
+    never = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
+    second = next((name for name in document.roles if name != first), None)
+    return (second, second in never) if second and first in never else (first, False)
+
+
+def _is_left(mirror: SecretVersion, known: Context) -> bool:
+    """Return whether a generation failed, or is set aside and all services have gone back."""
+    unused = mirror.id not in known.swarm.services_by_secret
+    return failed(mirror) or (bool(mirror.asides) and unused)
+
+
+def _asked(
+    target: Target, newest: SecretVersion | None, reason: Reason, known: Context
+) -> dict[str, str]:
+    """Return the labels with who asked for the generation, for the evidence.
+
+    It also answers a request in Vault where something else made it due.
+    """
+    wish = known.swarm.wishes.get(target.secret.name)
+    labels = asked_for(wish, Do.ROTATE) if reason == Reason.ROTATION_ASKED else {}
+    request = asked_in_vault(target, newest, known.vault) if newest else None
+    return {**labels, **request.label} if request else labels
+
+
+def _lasts(generation: Generation, known: Context) -> bool:
+    """Return whether services may stay on a generation until the next one can be tried."""
+    if not generation.live or failed(generation.mirror):
+        return False
+    forced = forced_from(generation, known.rollout.timeout)
+    return forced is None or known.now < forced
+
+
+def _history(newest: SecretVersion | None, reason: Reason, known: Context) -> dict[str, str]:
+    """Return the labels that count failures and vanished leases from generation to generation."""
+    if newest is None or newest.leased is None:
+        return {}
+    labels = {TRIES: str(newest.leased.tries + 1)} if failed(newest) or is_suspect(newest) else {}
+    gone = recently_vanished(newest, known)
+    gone += [timestamp(known.now)] if reason == Reason.LEASE_VANISHED else []
+    return {**labels, VANISHED: ",".join(gone)} if gone else labels

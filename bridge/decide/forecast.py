@@ -1,0 +1,378 @@
+"""What comes after the next cycle? Decided by the same rules, on a world in which it is done.
+
+Whoever reads a plan wants to know which services are rolled, and a cycle that creates a Docker
+secret rolls none yet: it has no id to point them at. So the plan is carried out in thought, and
+decided once more, as if every service had its turn at once. Nothing that is foreseen is ever
+carried out by itself: each cycle decides again, by what it sees.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from bridge.decide.cycle import decide
+from bridge.decide.services.waves import waves_for
+from bridge.model.configuration.desired import AskedBy, Desired, wave_of
+from bridge.model.cycle.actions import (
+    Action,
+    Annotate,
+    CreateSecret,
+    MintGeneration,
+    NoteState,
+    RemoveSecret,
+    RollService,
+    Tend,
+    TendGeneration,
+)
+from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import (
+    GenerationView,
+    Life,
+    StaticDocument,
+    lease_labels,
+)
+from bridge.model.stored.requests import WISH, read_wishes
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import labels_of
+
+_LONG = 10.0 * 365 * 86400
+"""Seconds for which a credential that is foreseen lives: its end is not what is asked about."""
+
+_ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.ROTATE))
+
+_Place = tuple[str, str]
+"""Names of a secret and of a service."""
+
+
+def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: float) -> Forecast:
+    """Return what a plan comes to.
+
+    Args:
+        plan: What the next cycle does, by this world.
+    """
+    at_once = _at_once(desired, len(world.swarm.services))
+    later = carried_out(desired.instance, world, plan, now)
+    later, then = _once_answered(_without_waves(at_once), later, memory, now)
+    stuck = _stuck(at_once, later, memory, now)
+    changes = in_waves(_changes(plan, then, world.swarm, stuck), desired)
+    rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
+    created = {name for c in changes if c.kind == ChangeKind.CREATE for name in c.secrets}
+    holds = tuple(_holds(plan, then, stuck, rolled))
+    told = rolled | {(hold.secret, hold.service) for hold in holds}
+    return Forecast(
+        changes=changes,
+        holds=holds,
+        under_way=tuple(_services(State.ROLLING, then.conditions, told)),
+        failed=tuple(_services(State.DEGRADED, then.conditions, told)),
+        waiting=tuple(_waiting(then.conditions, told, created)),
+        notices=(*plan.notices, *_held_otherwise(plan)),
+        conditions=plan.conditions,
+    )
+
+
+def _once_answered(
+    desired: Desired, world: World, memory: Memory, now: float
+) -> tuple[World, Plan]:
+    """Return the world in which operators' wishes are answered, and what is decided then.
+
+    `rotate` and `resync` are answered once there is what they ask for, one cycle after its making,
+    and services wait for the answer.
+    """
+    then = decide(desired, world, memory, now)
+    answers = tuple(c for c in then.chains if any(isinstance(a, NoteState) for a in c))
+    if not answers:
+        return world, then
+    answered = carried_out(desired.instance, world, replace(then, chains=answers), now)
+    return answered, decide(desired, answered, memory, now)
+
+
+def _at_once(desired: Desired, services: int) -> Desired:
+    """Return the configuration by which no service waits for its turn, or for further changes."""
+    rollout = replace(desired.rollout, max_in_flight=services + 1, part_in_flight=0.0, settle=0.0)
+    return replace(desired, rollout=rollout)
+
+
+def _without_waves(desired: Desired) -> Desired:
+    secrets = tuple(replace(s, waves=None) if s.waves else s for s in desired.secrets)
+    return replace(desired, rollout=replace(desired.rollout, waves=()), secrets=secrets)
+
+
+def _stuck(desired: Desired, world: World, memory: Memory, now: float) -> Mapping[_Place, Hold]:
+    """Return what waits for an earlier wave that cannot go on by itself."""
+    if not (desired.rollout.waves or any(secret.waves for secret in desired.secrets)):
+        return {}
+    waiting = (h for h in decide(desired, world, memory, now).holds if not h.waits)
+    return {(h.secret, h.service): h for h in waiting if h.reason == Reason.WAITING_FOR_WAVE}
+
+
+# --- a world in which a plan is carried out -------------------------------------------------------
+
+
+def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
+    """Return the world as it is once a plan's Docker secrets are made and its marks are written.
+
+    Services are as they were: what they are rolled to is what the next decision tells.
+    """
+    swarm, vault = world.swarm, world.vault
+    secrets = {secret.id: secret for secret in swarm.secrets}
+    wished, has_state = dict(swarm.wishes), swarm.has_state
+    for action in (action for chain in plan.chains for action in chain):
+        match action:
+            case CreateSecret():
+                made = _created(action, now)
+                secrets[made.id] = made
+            case MintGeneration():
+                made = _minted(instance, action, vault, now)
+                secrets[made.id] = made
+                vault = _with_life(vault, action, made, now)
+            case Annotate() if action.secret_id in secrets:
+                noted = secrets[action.secret_id]
+                kept = {k: v for k, v in noted.labels.items() if k not in action.drop}
+                secrets[noted.id] = replace(noted, labels={**kept, **action.put})
+            case NoteState():
+                wished = {n: w for n, w in wished.items() if f"{WISH}{n}" not in action.drop}
+                wished |= read_wishes(action.put)
+                has_state = has_state or not action.secret
+            case _:
+                pass
+    later = replace(swarm, secrets=tuple(secrets.values()), has_state=has_state, wishes=wished)
+    return World(vault, later)
+
+
+def _created(action: CreateSecret, now: float) -> DockerSecret:
+    driver = action.content.template_driver
+    return DockerSecret(
+        f"planned {action.docker_name}", action.docker_name, now, action.labels, driver
+    )
+
+
+def _minted(instance: str, action: MintGeneration, vault: VaultView, now: float) -> DockerSecret:
+    """Return the Docker secret of a generation, as if Vault had issued its credential."""
+    source, made = action.source, timestamp(now)
+    document = vault.paths.get(source)
+    if isinstance(document, StaticDocument) and not action.rotate and action.role in document.roles:
+        made = document.roles[action.role].rotated
+    labels = _labels(instance, action, made)
+    return DockerSecret(f"planned {action.docker_name}", action.docker_name, now, labels)
+
+
+def _labels(instance: str, action: MintGeneration, made: str) -> dict[str, str]:
+    """Return the labels that a generation gets; its lease and its accessor are made up."""
+    source = action.source
+    identity = Identity(source, ONE_LIFE, action.version, made)
+    held = lease_labels("", "", action.role)
+    if source.has_lease:
+        held = lease_labels(f"{source.lease_prefix}planned", "planned", source.role_name)
+    ours = {key: value for key, value in held.items() if value}
+    return {**labels_of(instance, action.secret, identity), **ours, **action.labels}
+
+
+def _with_life(
+    vault: VaultView, action: MintGeneration, made: DockerSecret, now: float
+) -> VaultView:
+    """Return what Vault would answer about a generation: that it lives."""
+    if action.source.has_lease:
+        life = Life(started=now, ends=now + _LONG, granted=_LONG, renewed=False)
+        custody = replace(life, renewed=True, period=_LONG)
+        seen = {**vault.generations, made.id: GenerationView(now, life, custody)}
+        return replace(vault, generations=seen)
+    document = vault.paths.get(action.source)
+    if not isinstance(document, StaticDocument) or action.role not in document.roles:
+        return vault
+    rotated = timestamp(now) if action.rotate else document.roles[action.role].rotated
+    roles = {**document.roles, action.role: replace(document.roles[action.role], rotated=rotated)}
+    return replace(vault, paths={**vault.paths, action.source: StaticDocument(roles)})
+
+
+# --- what people read -----------------------------------------------------------------------------
+
+
+def _changes(
+    plan: Plan, then: Plan, swarm: SwarmView, stuck: Collection[_Place]
+) -> Iterator[Change]:
+    """Yield what is made, then what is rolled, then what ends and is removed; each once.
+
+    Args:
+        stuck: What is not rolled, though the next decision has it.
+    """
+    first = [action for chain in plan.chains for action in chain]
+    for action in first:
+        if isinstance(action, CreateSecret | MintGeneration):
+            yield _creation(action)
+    begun, later = _rolls(first), _rolls(action for chain in then.chains for action in chain)
+    asked = {(c.name, s.name): s.asked_by for c in then.conditions for s in c.services}
+    for service_id in begun | later:
+        roll = _whole(begun.get(service_id), later.get(service_id), stuck)
+        if roll:
+            yield _roll(roll, swarm, asked, now=service_id in begun)
+    for action in first:
+        if isinstance(action, TendGeneration) and action.step in _ENDS:
+            yield _of_secret(ChangeKind.END, str(action.step), action)
+        elif isinstance(action, RemoveSecret):
+            yield _of_secret(ChangeKind.REMOVE, action.why, action)
+
+
+def in_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, ...]:
+    """Return the changes with each roll in its wave, numbered as in the configuration.
+
+    A service with secrets of different orders is in the earliest of its waves.
+    """
+    changes = tuple(changes)
+    orders = {secret.name: waves_for(secret, desired) for secret in desired.secrets}
+    places: dict[str, int] = {}
+    for change in changes:
+        moves = () if change.back else change.moves
+        waves = [orders.get(move.secret, desired.rollout.waves) for move in moves]
+        found = [wave_of(change.service, order) for order in waves if order]
+        if found:
+            places[change.id] = min(found)
+    if len(set(places.values())) < 2:  # noqa: PLR2004 - one wave is none
+        return changes
+    numbered = (replace(c, wave=places[c.id] + 1) if c.id in places else c for c in changes)
+    return tuple(sorted(numbered, key=_in_turn))
+
+
+_AFTER_ROLLS = frozenset((ChangeKind.REMOVE, ChangeKind.END))
+
+
+def _in_turn(change: Change) -> tuple[int, int]:
+    kind = 0 if change.kind == ChangeKind.CREATE else 2 if change.kind in _AFTER_ROLLS else 1
+    return kind, change.wave
+
+
+def _rolls(actions: Iterable[Action]) -> dict[str, RollService]:
+    return {action.service_id: action for action in actions if isinstance(action, RollService)}
+
+
+def _whole(
+    begun: RollService | None, later: RollService | None, stuck: Collection[_Place]
+) -> RollService | None:
+    """Return the roll of a service with all its moves: what is begun now may be a part of them."""
+    roll = begun or later
+    if roll is None:
+        return None
+    free = (s for s in later.swaps if (s.secret, roll.service_name) not in stuck) if later else ()
+    swaps = {swap.secret: swap for swap in (*free, *(begun.swaps if begun else ()))}
+    return replace(roll, swaps=tuple(swaps.values())) if swaps else None
+
+
+def _creation(action: CreateSecret | MintGeneration) -> Change:
+    if isinstance(action, CreateSecret):
+        identity = action.identity
+        what, version = f"version {identity.version} of {identity.source}", identity.version
+        created, verified = identity.created, False
+    else:
+        what, version = f"a new credential of {action.source}", action.version
+        if action.role:
+            what = f"{'a new' if action.rotate else 'the'} password of static role {action.role}"
+        created, verified = "", True
+    return Change(
+        kind=ChangeKind.CREATE,
+        summary=what,
+        reason=action.reason,
+        why=action.why,
+        secrets=(action.secret,),
+        docker_secret=action.docker_name,
+        version=version,
+        created=created,
+        verified=verified,
+    )
+
+
+def _roll(
+    action: RollService, swarm: SwarmView, asked: Mapping[tuple[str, str], AskedBy], *, now: bool
+) -> Change:
+    service, name = swarm.service_by_id.get(action.service_id), action.service_name
+    swaps = action.swaps
+    return Change(
+        kind=ChangeKind.ROLL,
+        summary=", ".join(swap.summary for swap in swaps),
+        reason=action.reason,
+        why=action.why,
+        secrets=tuple(swap.secret for swap in swaps),
+        id=action.service_id,
+        index=service.index if service else 0,
+        service=name,
+        stack=service.stack if service else "",
+        moves=tuple(
+            Move(s.secret, s.from_name, s.to_name, s.summary, asked[s.secret, name]) for s in swaps
+        ),
+        now=now,
+        back=action.reason == Reason.GOING_BACK,
+    )
+
+
+def _of_secret(kind: ChangeKind, summary: str, action: TendGeneration | RemoveSecret) -> Change:
+    return Change(
+        kind=kind,
+        summary=summary,
+        reason=action.reason,
+        why=action.why,
+        secrets=(action.secret,),
+        docker_secret=action.docker_name,
+        id=action.secret_id,
+    )
+
+
+def _holds(
+    plan: Plan, then: Plan, stuck: Mapping[_Place, Hold], rolled: Collection[_Place]
+) -> Iterator[Hold]:
+    """Yield what is held once this plan is carried out; each once.
+
+    What holds a service up now counts as long as it does so then: the plan may drop the mark.
+    """
+    later = {(h.secret, h.service) for h in then.holds if not h.waits} | stuck.keys()
+    told = set(rolled)
+    for hold in (*plan.holds, *then.holds, *stuck.values()):
+        place = hold.secret, hold.service
+        if not hold.waits and place not in told and (place in later or not hold.service):
+            told.add(place)
+            yield hold
+
+
+def _services(
+    state: State, conditions: Iterable[Condition], rolled: set[tuple[str, str]]
+) -> Iterator[tuple[str, ServiceCondition]]:
+    """Yield the services in a state, with their secret, but those that a change rolls."""
+    for condition in conditions:
+        for service in condition.services:
+            if service.state == state and (condition.name, service.name) not in rolled:
+                yield condition.name, service
+
+
+def _held_otherwise(plan: Plan) -> Iterator[Hold]:
+    """Yield why a secret is held where no change of it is, as one that is not configured any more.
+
+    It has no place among what is up to date.
+    """
+    told = {hold.secret for hold in plan.holds}
+    for condition in plan.conditions:
+        if condition.state == State.HELD and condition.name not in told:
+            yield Hold(secret=condition.name, reason=condition.reason, message=condition.message)
+
+
+def _waiting(
+    conditions: Iterable[Condition], told: set[tuple[str, str]], created: set[str]
+) -> Iterator[Condition]:
+    names = {name for name, _ in told} | created
+    for condition in conditions:
+        of_services = any(service.state == State.ROLLING for service in condition.services)
+        if condition.state == State.ROLLING and not of_services and condition.name not in names:
+            yield condition
+
+
+def is_change(action: Action) -> bool:
+    """Return whether people care for an action: else it is a mark of ours, or a renewal."""
+    if isinstance(action, TendGeneration):
+        return action.step in _ENDS
+    return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)

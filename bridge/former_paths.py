@@ -1,0 +1,203 @@
+"""Keeps the import paths and class names of earlier releases working.
+
+Nothing is imported until a former path is asked for. The bridge's own code uses none of them.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Any
+
+MODULES = {
+    "adopt": "operate.adopt",
+    "bell": "runtime.wakeup",
+    "beside": "operate.daemon_client",
+    "cadence": "decide.cadence",
+    "cancellation": "runtime.cancellation",
+    "cli.act": "cli.run cli.sync",
+    "cli.ask": "cli.requests",
+    "cli.begin": "cli.init.command",
+    "cli.complete": "cli.completion",
+    "cli.config_files": "cli.config",
+    "cli.existing": "cli.init.existing",
+    "cli.first_answers": "cli.init.questions",
+    "cli.grant": "cli.init.grant",
+    "cli.look": "cli.plan cli.health cli.check cli.policy cli.render",
+    "cli.prove": "cli.evidence",
+    "cli.show_status": "cli.status",
+    "cli.take_over": "cli.adopt",
+    "cli.tell": "cli.notify",
+    "cli.written_whole": "cli.atomic_write",
+    "clock": "runtime.clock",
+    "config.complaints": "config.validation_errors",
+    "custodian": "apply.lease_manager",
+    "decide.ahead": "decide.forecast",
+    "decide.credentials.end": "decide.credentials.revoke",
+    "decide.credentials.keep": "decide.credentials.renew",
+    "decide.credentials.mint": "decide.credentials.issue",
+    "decide.services.apart": "decide.services.target_conflicts",
+    "decide.services.by_hand": "decide.services.unmanaged",
+    "decide.services.earlier_waves": "decide.services.waves",
+    "decide.services.turns": "decide.services.scheduler",
+    "decide.services.wants": "decide.services.bindings",
+    "decide.situation": "decide.context",
+    "decide.versions.not_understood": "decide.versions.unreadable",
+    "decide.versions.second_look": "decide.versions.confirmation",
+    "follow_wish": "operate.follow",
+    "health_socket": "health.endpoint",
+    "http_files": "publish.http_files",
+    "lead": "leader.fence",
+    "leader_lease": "leader.lease",
+    "lease_lookups": "observe.vault.leases",
+    "listen": "observe.swarm.events",
+    "logs": "runtime.logs",
+    "mailbox": "runtime.mailbox",
+    "model.actions": "model.cycle.actions",
+    "model.adopted": "model.versions.adopted",
+    "model.asked_in_vault": "model.stored.rotation_request",
+    "model.asks": "model.swarm.service_labels",
+    "model.audit_head": "model.stored.audit_head",
+    "model.blocked": "model.stored.marks",
+    "model.changes": "model.cycle.changes",
+    "model.conditions": "model.cycle.conditions",
+    "model.cycle_report": "model.cycle.report",
+    "model.desired": "model.configuration.desired",
+    "model.discovery": "model.configuration.desired",
+    "model.docker_secret": "model.stored.docker_secret",
+    "model.engine_rights": "model.swarm.engine_rights",
+    "model.events": "model.reporting.events",
+    "model.file_spelling": "model.swarm.file_fields",
+    "model.findings": "model.reporting.findings",
+    "model.fingerprint": "model.swarm.fingerprint",
+    "model.health": "model.reporting.health",
+    "model.identity": "model.versions.identity",
+    "model.labels": "model.versions.labels",
+    "model.leadership": "model.cycle.leadership",
+    "model.leased": "model.stored.leased",
+    "model.memory": "model.cycle.memory",
+    "model.mirror": "model.stored.secret_version",
+    "model.misread": "model.content.misread",
+    "model.names": "model.versions.names",
+    "model.near": "model.text.suggestions",
+    "model.notification": "model.configuration.notification",
+    "model.plan": "model.cycle.plan",
+    "model.plan_file": "model.cycle.plan_file",
+    "model.precheck": "model.configuration.precheck",
+    "model.probe": "model.configuration.probe",
+    "model.renewals": "model.cycle.renewals",
+    "model.roll_record": "model.stored.marks",
+    "model.rotation": "model.versions.rotation",
+    "model.rule": "model.vault.policy_rule",
+    "model.service": "model.swarm.service",
+    "model.set_aside": "model.stored.marks",
+    "model.settings": "model.configuration.settings",
+    "model.source": "model.versions.source",
+    "model.spans": "model.text.times",
+    "model.spec": "model.swarm.spec",
+    "model.swarm_view": "model.swarm.view",
+    "model.timestamps": "model.text.times",
+    "model.told": "model.cycle.snapshot",
+    "model.until": "model.stored.requests",
+    "model.vault_names": "model.configuration.settings",
+    "model.vault_view": "model.vault.view",
+    "model.verdicts": "model.stored.verdicts",
+    "model.vitals": "model.reporting.vitals",
+    "model.waves": "model.configuration.desired",
+    "model.window": "model.configuration.window",
+    "model.wishes": "model.stored.requests",
+    "model.world": "model.cycle.world",
+    "observe_swarm": "observe.swarm.read",
+    "observe_vault": "observe.vault.read",
+    "processes": "runtime.processes",
+    "publish.outlets": "publish.sinks",
+    "pulse": "health.heartbeat",
+    "reconcile": "loop.reconcile",
+    "removal": "apply.removal",
+    "report.advice": "report.setup.advice",
+    "report.answers": "report.http.answers",
+    "report.brief_lines": "report.log.brief_lines",
+    "report.colours": "report.terminal.colours",
+    "report.engine_policy": "report.policy.engine",
+    "report.exits": "report.status.exits",
+    "report.facts": "report.log.facts",
+    "report.finding_report": "report.setup.findings",
+    "report.first_config": "report.setup.first_config",
+    "report.first_end": "report.status.first_expiry",
+    "report.from_compose": "report.setup.from_compose",
+    "report.journal": "report.log.actions",
+    "report.lifecycle": "report.log.lifecycle",
+    "report.live_lines": "report.terminal.live_lines",
+    "report.log_schema": "report.log.schema",
+    "report.marks_kept": "report.status.marks",
+    "report.message_texts": "report.notifications.messages",
+    "report.metric_list": "report.metrics.definitions",
+    "report.news": "report.log.changes",
+    "report.not_begun": "report.status.pending",
+    "report.notices": "report.notifications.routing",
+    "report.one_secret": "report.status.one_secret",
+    "report.origin": "report.status.origin",
+    "report.page.html_page": "report.page.render",
+    "report.page.page_query": "report.page.query",
+    "report.page.page_rows": "report.page.rows",
+    "report.page.page_top": "report.page.summary",
+    "report.page.page_view": "report.page.view",
+    "report.page.page_words": "report.page.times",
+    "report.plan_report": "report.status.plan",
+    "report.policy_script": "report.policy.script",
+    "report.probes": "report.http.probes",
+    "report.render": "report.setup.render",
+    "report.rows": "report.terminal.rows",
+    "report.stack": "report.setup.stack",
+    "report.states": "report.metrics.states",
+    "report.troubles": "report.notifications.problems",
+    "report.under_way": "report.terminal.progress",
+    "report.vault_writes": "report.policy.vault_writes",
+    "sources.mistakes": "sources.validation",
+    "stand_by": "leader.standby",
+    "swarm_cache": "observe.swarm.cache",
+    "tally": "runtime.counters",
+    "vault_answers": "observe.vault.cache",
+    "vault_schedule": "observe.vault.schedule",
+    "vault_watcher": "observe.vault.watcher",
+    "verifier": "observe.verifier",
+    "watch": "loop.watch",
+    "watch_swarm": "observe.swarm.watcher",
+    "wiring": "loop.wiring",
+}
+"""Below ``bridge``: each former module, and the modules that have its names now."""
+
+NAMES = {
+    "Mirror": "SecretVersion",
+    "Situation": "Context",
+    "Want": "Binding",
+    "Wish": "OperatorRequest",
+    "SetAside": "Quarantine",
+    "Custodian": "LeaseManager",
+    "Bell": "Wakeup",
+    "Pulse": "Heartbeat",
+    "Tally": "Counters",
+    "Outlet": "Sink",
+}
+
+
+class FormerPaths:
+    """An import finder and loader for the keys of ``MODULES``."""
+
+    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
+        """Claim a former path, and no other."""
+        package, _dot, below = name.partition(".")
+        loader: Any = self
+        return ModuleSpec(name, loader) if package == "bridge" and below in MODULES else None
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Leave that to Python."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Fill a former module with the objects themselves, so that ``isinstance`` holds."""
+        names = vars(module)
+        for path in reversed(MODULES[module.__name__.removeprefix("bridge.")].split()):
+            found = vars(import_module(f"bridge.{path}"))
+            names |= {name: each for name, each in found.items() if not name.startswith("__")}
+        names |= {former: names[now] for former, now in NAMES.items() if now in names}

@@ -1,0 +1,1 @@
+"""Liveness of a running bridge."""

@@ -1,0 +1,1 @@
+"""Leader election: only the holder of the lease acts."""

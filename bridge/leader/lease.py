@@ -1,0 +1,272 @@
+"""The leader's lease: of several bridges of one instance, only the one that holds it acts.
+
+The lease is stored in the labels of a Docker config, which are written with compare-and-set.
+
+1. A bridge holds it only through writes that were answered, and only for two thirds of its duration
+   after the latest of them was sent. Reads prove nothing: a manager that is cut off from the others
+   answers them from its last known state for some ten seconds.
+2. Another bridge takes it over after it has seen it unchanged for its whole duration, or at once if
+   the swarm or the kernel shows that its holder has ended.
+3. Each bridge measures durations with its own clock. The clocks of two machines are never compared.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from bridge.errors import (
+    NameTaken,
+    OutOfSequence,
+    SwarmError,
+    SwarmRefused,
+    SwarmUnreachable,
+)
+from bridge.model.cycle.leadership import (
+    HOLDER,
+    SEEN,
+    TTL,
+    Holder,
+    lease_config_name,
+    task_has_ended,
+    write_seen,
+)
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Seen
+from bridge.model.versions.labels import PREFIX
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.processes import (
+    has_ended,
+    namespace_of,
+    this_container,
+    this_host,
+    this_process,
+)
+from bridge.servers.swarm import Swarm
+
+_DATA = b"the leader's lease of vault-swarm-bridge\n"
+_TRIES = 3
+
+
+class Lease:
+    """The lease of one instance, as one bridge sees it.
+
+    Args:
+        configuration: Digest of this bridge's configuration, see ``Desired.digest``.
+        ttl: Seconds, the same for all bridges of an instance.
+        clock: Monotonic seconds that also pass while the process is stopped.
+
+    Attributes:
+        other: The bridge that holds it, if it is another one.
+        watch_period: Seconds in which this bridge asks for each path of Vault; written with each
+            renewal. 0 while it is not known.
+        mine: This bridge as it last wrote the lease; None before it did.
+    """
+
+    def __init__(
+        self,
+        swarm: Swarm,
+        *,
+        instance: str,
+        configuration: str = "",
+        ttl: float = TTL,
+        clock: Callable[[], float] = boot_clock,
+    ) -> None:
+        self._swarm = swarm
+        self._instance = instance
+        self._ttl = ttl
+        self._clock = clock
+        me, container = this_process(), this_container()
+        self._me = Holder(
+            id=uuid.uuid4().hex,
+            host=this_host(),
+            process=me,
+            configuration=configuration,
+            at="",
+            container=container,
+        )
+        self._sent: float | None = None
+        self._report = ""
+        self._seen: tuple[int, float] | None = None
+        self.other: Holder | None = None
+        self.watch_period = 0.0
+        self.mine: Holder | None = None
+
+    @property
+    def agrees(self) -> bool:
+        """Whether the bridge that holds it has the same configuration as this one."""
+        return self.other is None or self.other.configuration == self._me.configuration
+
+    def is_held_by(self, holder: Holder) -> bool:
+        """Return whether a holder is this bridge."""
+        return holder.id == self._me.id
+
+    @property
+    def pause(self) -> float:
+        """Seconds after which to call ``hold`` again: to renew the lease, or to find it free."""
+        if self._sent is None:
+            return self._ttl / 6
+        return max(self._ttl / 30, self._sent + self._ttl / 3 - self._clock())
+
+    @property
+    def lapsed(self) -> bool:
+        """Whether this bridge held it, and its time is over without a renewal."""
+        return self._sent is not None and not self._is_younger_than(self._ttl * 2 / 3)
+
+    def hold(self) -> bool:
+        """Take the lease, or renew it after a third of its time; returns whether it is ours.
+
+        Raises:
+            SwarmError: No usable answer came, and the lease has lapsed or was not ours.
+        """
+        if self._is_younger_than(self._ttl / 3):
+            return True
+        if self.lapsed:
+            self._sent = None  # it is to be had again, if nobody else has it
+        try:
+            return self._take() and self._is_younger_than(self._ttl * 2 / 3)
+        except SwarmError:
+            if self._is_younger_than(self._ttl * 2 / 3):
+                return True
+            self._sent = None
+            raise
+
+    def renew(self) -> bool:
+        """Take or renew the lease now, as before each write that cannot be undone.
+
+        The answer must come within a third of the lease's duration, even if the lease was held
+        before. So at least two thirds are left for the write that follows.
+
+        Raises:
+            SwarmError: No answer came.
+        """
+        for _ in range(_TRIES):
+            if not self._take():
+                return False
+            if self._is_younger_than(self._ttl / 3):
+                return True
+        return False
+
+    def _is_younger_than(self, seconds: float) -> bool:
+        """Return whether the latest answered write was sent less than so many seconds ago."""
+        return self._sent is not None and self._clock() < self._sent + seconds
+
+    def report(self, seen: Seen) -> None:
+        """Write with the lease what cannot be used in Vault; at once if that has changed.
+
+        Raises:
+            SwarmError: No answer came; the next renewal writes it.
+        """
+        text = write_seen(seen) if seen else ""
+        if text == self._report:
+            return
+        self._report = text
+        if self._sent is not None:
+            self._take()
+
+    def release(self) -> None:
+        """Release the lease, if it is ours, so that another bridge can take it at once."""
+        if self._sent is None:
+            return
+        self._sent = None
+        with contextlib.suppress(SwarmError):
+            config = self._swarm.config(lease_config_name(self._instance))
+            holder = _holder(config)
+            if config is not None and holder and self.is_held_by(holder):
+                self._swarm.set_config_labels(config, self._labels())
+
+    def _take(self) -> bool:
+        """Write the lease as ours; try again if another bridge wrote it in between.
+
+        Raises:
+            SwarmRefused: Its name is taken each time, and yet there is no config of that name: the
+                name of another instance differs from ours in capital letters only.
+        """
+        taken = 0
+        for _ in range(_TRIES):
+            try:
+                return self._write()
+            except OutOfSequence:
+                continue
+            except NameTaken:
+                taken += 1
+        self._sent = None
+        if taken == _TRIES:
+            raise SwarmRefused(
+                f"another bridge's `instance` is {self._instance} but for capital letters, which"
+                " Docker does not tell apart",
+                hint="give this bridge another `instance`",
+            )
+        return False
+
+    def _write(self) -> bool:
+        """Write the lease as ours, if it is free. Raises ``OutOfSequence``, ``NameTaken``."""
+        try:
+            return self._written()
+        except (KeyError, TypeError, ValueError, AttributeError):
+            name = lease_config_name(self._instance)
+            raise SwarmUnreachable(
+                f"the Docker config {name}, the leader's lease, is not understood",
+                hint=f"look at it with `docker config inspect {name}`; it may be removed",
+            ) from None
+
+    def _written(self) -> bool:
+        sent = self._clock()
+        config = self._swarm.config(lease_config_name(self._instance))
+        holder = _holder(config)
+        if config is not None and holder and not self._is_free(config, holder):
+            self._sent, self.other = None, holder
+            return False
+        holding = replace(self._me, at=timestamp(time.time()), watch_period=self.watch_period)
+        mine = self._labels() | {HOLDER: holding.write()}
+        mine |= {SEEN: self._report} if self._report else {}
+        if config is None:
+            self._swarm.create_config(lease_config_name(self._instance), _DATA, mine)
+        else:
+            self._swarm.set_config_labels(config, mine)
+        self._sent, self._seen, self.other, self.mine = sent, None, None, holding
+        return True
+
+    def _is_free(self, config: dict[str, Any], holder: Holder) -> bool:
+        if self.is_held_by(holder) or has_ended(holder.process) or self._has_left(holder):
+            return True
+        index = int(config["Version"]["Index"])
+        if self._seen is None or self._seen[0] != index:
+            self._seen = index, self._clock()
+        return self._clock() >= self._seen[1] + self._ttl
+
+    def _has_left(self, holder: Holder) -> bool:
+        """Return whether the holder's container is known to have ended since."""
+        if not holder.container:
+            return False
+        if holder.container == self._me.container:
+            return namespace_of(holder.process) != namespace_of(self._me.process)
+        return task_has_ended(self._swarm.tasks(), holder.container)
+
+    def _labels(self) -> dict[str, str]:
+        return {f"{PREFIX}instance": self._instance}
+
+
+def holder_of(swarm: Swarm, instance: str) -> Holder | None:
+    """Return the bridge that holds an instance's lease, or was the last to hold it.
+
+    Whether one in a container has ended is only looked up once its heartbeat is overdue.
+
+    Raises:
+        SwarmUnreachable: The swarm gives no usable answer.
+    """
+    holder = _holder(swarm.config(lease_config_name(instance)))
+    if holder is None or not holder.holds(now := time.time()):
+        return holder
+    ended = has_ended(holder.process)
+    if not ended and holder.container and holder.age(now) > TTL / 2:
+        ended = task_has_ended(swarm.tasks(), holder.container)
+    return replace(holder, ended=ended)
+
+
+def _holder(config: dict[str, Any] | None) -> Holder | None:
+    return Holder.read((config or {}).get("Spec", {}).get("Labels") or {})

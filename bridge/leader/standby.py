@@ -1,0 +1,82 @@
+"""What a bridge does while another one leads: it makes sure that it could take over.
+
+It logs in to Vault and keeps that login, so that it can take over at once. If Vault refuses the
+credential that it was started with, this is known while the other bridge still has a good one.
+
+Such a bridge is *unfit* while its own service is being updated. A restart helps then, since the
+engine or the leading bridge rolls the service back to the former credential. At any other time it
+waits, as a leading bridge does: each restart would be one more refused login, and Vault locks a
+role after five of them.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from typing import Any
+
+from bridge.errors import LoginRefused, SwarmError, VaultError
+from bridge.model.reporting.events import Event
+from bridge.runtime.logs import logger, where
+from bridge.runtime.processes import this_container
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+
+
+class StandBy:
+    """The login of a bridge that does not lead.
+
+    A thread of its own sends the requests to Vault, so that a Vault that hangs does not keep the
+    bridge from taking the lead.
+
+    Args:
+        container: Id of the container in which it runs; empty if it runs in none.
+    """
+
+    def __init__(self, vault: Vault, swarm: Swarm, container: str | None = None) -> None:
+        self._vault = vault
+        self._swarm = swarm
+        self._container = this_container() if container is None else container
+        self._thread: threading.Thread | None = None
+        self._refusal = ""
+
+    def look(self) -> str:
+        """Continue the login; return why this bridge is unfit, or an empty text."""
+        under_way = self._thread is not None and self._thread.is_alive()
+        if not under_way and not self._vault.is_warm:
+            self._thread = threading.Thread(target=self._log_in, daemon=True)
+            self._thread.start()
+        if not self._refusal or not self._is_being_updated():
+            return ""
+        return f"it was started with a credential that cannot be used: {self._refusal}"
+
+    def _log_in(self) -> None:
+        try:
+            self._vault.warm_up()
+            self._refusal = ""
+        except LoginRefused as error:
+            if not self._refusal:
+                logger().warning(Event.LOGIN_REFUSED, message=str(error))
+                self._refusal = str(error)
+        except VaultError:
+            pass  # it is tried again, and says nothing of the credential
+        except Exception as error:  # noqa: BLE001 - the bridge stands by whatever happens
+            logger().error(Event.VAULT_WATCH_FAILED, error=where(error))
+
+    def _is_being_updated(self) -> bool:
+        """Return whether the engine is updating the service that this bridge belongs to.
+
+        False while no usable answer comes.
+        """
+        if not self._container:
+            return False
+        with suppress(SwarmError, KeyError, TypeError, AttributeError):
+            own = next((task for task in self._swarm.tasks() if self._is_in(task)), None)
+            if own:
+                status = self._swarm.service(own["ServiceID"]).get("UpdateStatus") or {}
+                return bool(status.get("State") == "updating")
+        return False
+
+    def _is_in(self, task: dict[str, Any]) -> bool:
+        container = (task["Status"].get("ContainerStatus") or {}).get("ContainerID")
+        return bool(container == self._container)

@@ -1,0 +1,439 @@
+"""Runs cycles: for ever, or until nothing is left to do. It waits between two cycles.
+
+Events of the swarm and requests to stop end a wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager, suppress
+from dataclasses import replace
+from math import inf
+
+from bridge.config import Configuration
+from bridge.decide.cadence import ELECTION, EventPace, pause_after_cycle, pause_after_trouble
+from bridge.errors import NO_ANSWER, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
+from bridge.evidence.auditor import Unwritten
+from bridge.health.endpoint import ask_view
+from bridge.health.heartbeat import Heartbeat
+from bridge.loop.reconcile import Reconciler, Step
+from bridge.loop.wiring import Wiring
+from bridge.model.cycle.leadership import TTL
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan_file import PlanFile
+from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.reporting.vitals import words_of_vault
+from bridge.model.stored.requests import FIELDS, FieldsWish
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.labels import source_label
+from bridge.model.versions.source import Source
+from bridge.observe.swarm.events import Event, Listener, is_heartbeat
+from bridge.report.log.lifecycle import Lifecycle
+from bridge.runtime.clock import Clock
+from bridge.runtime.logs import identify, logger
+from bridge.runtime.processes import this_account, this_host
+from bridge.runtime.wakeup import Wakeup
+from bridge.servers.state_config import write_state
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+
+CREDENTIAL_LOOK = 3600.0
+"""Seconds between two requests for the end of the bridge's own credential, if somebody needs it."""
+
+CREDENTIAL_AGAIN = 60.0
+"""The same after a request that Vault did not answer."""
+
+PROMPT = 0.2
+"""Seconds for handing a request to the leader; its answer is not needed."""
+
+
+class OtherConfiguration(BridgeError):
+    """Another bridge leads, and has another configuration than this one."""
+
+    exit_code = Exit.HELD
+
+
+class Loop:
+    """Runs the bridge with one configuration.
+
+    Args:
+        clock: Monotonic seconds, and when somebody has set the wall clock.
+        ttl: Duration of the leader's lease, in seconds.
+        vault: An existing session to use, which outlives the loop.
+        swarm: A connection to use instead of a new one.
+        pulse: Gets signs of life, for health checks.
+        publish: Gets a report of each cycle of ``run``; it returns at once and never raises.
+        unwritten: Evidence that the previous loop has left.
+
+    Attributes:
+        ended: Whether somebody asked the loop to stop for good.
+    """
+
+    def __init__(
+        self,
+        configuration: Configuration,
+        *,
+        clock: Clock | None = None,
+        ttl: float = TTL,
+        vault: Vault | None = None,
+        swarm: Swarm | None = None,
+        pulse: Heartbeat | None = None,
+        publish: Callable[[CycleReport], object] | None = None,
+        unwritten: Unwritten | None = None,
+    ) -> None:
+        identify(configuration.desired.instance, this_host())
+        log = logger()
+        self._desired = configuration.desired
+        self._docker = configuration.settings.docker
+        self._polls_quietly = configuration.settings.poll_interval is None
+        self._clock = clock or Clock()
+        self._wiring = Wiring(configuration, clock=self._clock, ttl=ttl, vault=vault, swarm=swarm)
+        self._cancellation = self._wiring.cancellation
+        self._reconciler = Reconciler(configuration, self._wiring, self._clock, log, unwritten)
+        self._lifecycle = Lifecycle(log)
+        self._bell = Wakeup()
+        self._pulse = pulse or Heartbeat(self._clock.boot)
+        self._pulse.follow(lambda: self._wiring.work.progress)
+        self._publish = publish or (lambda _: None)
+        self._credential_due = 0.0 if configuration.settings.http else inf
+        self._credential_ends: float | None = None
+        self._event_pace = EventPace()
+        self._resumed = self._clock.boot()
+        self._troubles = 0
+        self._unfit = ""
+        self.ended = False
+
+    @property
+    def leads(self) -> bool:
+        """Whether this bridge led when it last took the lease."""
+        return self._wiring.lead.leads
+
+    @property
+    def leader(self) -> str:
+        """Host of the bridge that leads, if it is another one."""
+        return self._wiring.lead.leader
+
+    def close(self) -> None:
+        """Release the leader's lease, and close the connections to both servers."""
+        self._wiring.close()
+
+    def stop(self) -> None:
+        """End the loop for good after the current action; safe in a signal handler."""
+        self.ended = True
+        self.interrupt()
+
+    def interrupt(self) -> None:
+        """End the loop after the current action; safe in a signal handler."""
+        self._cancellation.cancel()
+        self._bell.ring()
+
+    def credential_end(self) -> float | None:
+        """Return when the bridge's own credential for Vault ends, if Vault reports it."""
+        try:
+            return self._wiring.vault.credential_end()
+        except VaultError:
+            return None
+
+    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+        """Return what is known about Vault, for a command beside this bridge; safe in any thread.
+
+        None while this bridge does not watch Vault: another bridge leads, or no cycle has begun
+        yet.
+
+        Args:
+            patience: Most seconds to wait for answers.
+            again: Sources to read again in any case.
+        """
+        return self._reconciler.told(patience, again)
+
+    @property
+    def memory(self) -> Memory:
+        """What was remembered of the latest cycle; safe in any thread."""
+        return self._reconciler.memory
+
+    # --- one cycle -------------------------------------------------------------------------------
+
+    def plan(self) -> tuple[World, Plan]:
+        """Return what a cycle would do, and change nothing."""
+        return self._reconciler.plan(self._pause)
+
+    def lead(self) -> bool:
+        """Take or keep the leader's lease if possible; returns whether this bridge leads.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+        """
+        return self._reconciler.lead()
+
+    def step(self, *, vault: bool = False) -> Step:
+        """Run one cycle; if another bridge leads, only watch.
+
+        Args:
+            vault: Ask Vault even if that is not due yet.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+        """
+        return self._reconciler.step(vault=vault)
+
+    def step_or_stand_by(self) -> Step | None:
+        """Run one cycle; return None if another bridge leads.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+        """
+        leads = self.lead()
+        self._unfit = "" if leads else self._reconciler.stand_by()
+        return self.step() if leads else None
+
+    def pause_after(self, step: Step | None, end: float | None = None) -> float:
+        """Return the seconds until the next cycle is due.
+
+        Args:
+            step: The latest cycle; None if another bridge leads.
+            end: When the cycles end, on the boot clock.
+        """
+        lease = self._wiring.lease.pause
+        if step is None:
+            return lease
+        if step.acted:
+            return 0.0
+        return pause_after_cycle(
+            step.plan,
+            self._clock(),
+            vault_due=self._reconciler.vault_due,
+            lease=lease,
+            login=self._wiring.vault.pause,
+            left=None if end is None else end - self._clock.boot(),
+        )
+
+    # --- many cycles -----------------------------------------------------------------------------
+
+    def run(self) -> None:
+        """Run cycles until ``stop`` is called; after errors they are less frequent."""
+        with self.listening(), self._reconciler.watching(self._bell.ring):
+            while not self._cancellation.asked:
+                self._pause(self._cycle())
+
+    def _cycle(self) -> float:
+        """Run one cycle and handle its errors; return the seconds until the next one is due.
+
+        Its view and its plan are freed when it returns, before the next cycle makes new ones.
+        """
+        began = self._clock.boot()
+        try:
+            step = self.step_or_stand_by()
+        except Cancelled as error:
+            if not self._cancellation.asked:
+                self._lifecycle.tell_given_up(error)
+            return 0.0
+        except Exception as error:  # noqa: BLE001 - the service goes on whatever happens
+            self._troubles += 1
+            pause = pause_after_trouble(self._troubles)
+            words = self._lifecycle.tell_trouble(error)
+            self._pulse.failed(words, pause)
+            self._publish(self._report(None, began, words))
+            return pause
+        if step is not None:
+            self._troubles = 0
+            self._lifecycle.tell_cycle()
+        pause = self.pause_after(step)
+        self._pulse.ended(pause, self.leader, step.world if step else None, self._unfit)
+        report = self._report(step, began)
+        if step is not None:
+            report = replace(report, credential_ends=self._known_credential_end(step.world))
+        self._publish(report)
+        return pause
+
+    def _report(self, step: Step | None, began: float, trouble: str = "") -> CycleReport:
+        """Return the report of a cycle.
+
+        Args:
+            began: When the cycle began, on the boot clock.
+        """
+        return CycleReport(
+            at=self._clock(),
+            took=self._clock.boot() - began,
+            leader=self.leader,
+            trouble=trouble,
+            holder=self._wiring.lead.holder,
+            world=step.world if step else None,
+            plan=step.plan if step else None,
+            outcomes=step.outcomes if step else (),
+        )
+
+    def _known_credential_end(self, world: World) -> float | None:
+        """Return when the bridge's own credential ends, as Vault reported in the last hour or so.
+
+        If Vault does not answer, the earlier time remains valid.
+        """
+        now = self._clock.boot()
+        if now >= self._credential_due and not words_of_vault(world.vault):
+            self._credential_due = now + CREDENTIAL_AGAIN
+            with suppress(Cancelled, VaultError):
+                self._credential_ends = self._wiring.vault.credential_end()
+                self._credential_due = now + CREDENTIAL_LOOK
+        return self._credential_ends
+
+    def sync(
+        self,
+        timeout: float | None = None,
+        progress: Callable[[CycleReport], None] | None = None,
+        *,
+        apply_fields: bool = False,
+        reviewed: PlanFile | None = None,
+    ) -> tuple[Plan, bool]:
+        """Run cycles until nothing is left to do.
+
+        Args:
+            reviewed: A reviewed plan; nothing else is changed.
+            apply_fields: Request that changed file fields are applied at once. The leading bridge
+                does it.
+            timeout: Seconds after which it ends in any case.
+            progress: Gets a report of each cycle.
+
+        Returns:
+            The last plan, and whether everything was finished.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+            OtherConfiguration: Something is left to do, and the bridge that leads will not do it.
+            PlanDiffers: The changes that are due differ from the reviewed plan.
+        """
+        began = self._clock.boot()
+        end = began + timeout if timeout is not None else None
+        if reviewed:
+            self._keep_to(reviewed)
+        with self.listening(), self._reconciler.watching(self._bell.ring):
+            step = self._whole_step(vault=True)
+            if apply_fields and self._ask_for_fields(step):
+                step = self._whole_step()
+            self._prompt_leader(step)
+            while not (step.plan.finished or self._cancellation.asked):
+                self._must_agree(step)
+                if progress:
+                    progress(self._report(step, began))
+                if end is not None and self._clock.boot() >= end:
+                    break
+                self._wait_for_first_read(step, end)
+                self._pause(self.pause_after(step, end))
+                began = self._clock.boot()
+                with suppress(Cancelled):
+                    step = self._next_step(end)
+        if progress:
+            progress(self._report(step, began))
+        return step.plan, step.plan.finished
+
+    def _wait_for_first_read(self, step: Step, end: float | None) -> None:
+        """Skip idle cycles while paths are still unread, until a renewal or the end is due."""
+        if not (step.plan.chains or step.plan.rolling):
+            idle = replace(step, plan=replace(step.plan, holds=()))
+            self._reconciler.wait_for_vault(self.pause_after(idle, end))
+
+    def _prompt_leader(self, step: Step) -> None:
+        """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
+        if self._polls_quietly and step.leader and not step.plan.finished:
+            labels = [source_label(source) for source in step.world.vault.paths]
+            ask_view(self._desired.instance, labels, PROMPT)
+
+    def _keep_to(self, reviewed: PlanFile) -> None:
+        """Verify that the plan matches what is due now, and change nothing else from now on.
+
+        Raises ``PlanDiffers``. This bridge takes the lead before it looks, so no other one acts in
+        between.
+        """
+        if not self.lead():
+            raise PlanDiffers(
+                f"the bridge on {self.leader} leads, and carries out changes as it finds them",
+                hint="stop it, then make a new plan and carry that out",
+            )
+        desired, forecast = self._desired, self._reconciler.foresee(*self.plan())
+        at = timestamp(self._clock())
+        due = PlanFile.of(desired.instance, desired.digest, at, forecast.changes)
+        different = reviewed.differences(due)
+        if different:
+            listed = "".join(f"\n  {line}" for line in different)
+            raise PlanDiffers(
+                f"the plan of {reviewed.at} is not carried out, since it differs from what is due"
+                f" now:{listed}\nReview a new one: `vault-bridge plan --out FILE`. If this plan was"
+                " interrupted, the new one has what is left."
+            )
+        self._reconciler.keep_to(reviewed)
+
+    def _must_agree(self, step: Step) -> None:
+        """Raise ``OtherConfiguration`` if the bridge that leads will not do what this one needs."""
+        if step.leader and not self._wiring.lease.agrees:
+            raise OtherConfiguration(
+                f"the bridge on {step.leader} leads, and goes by another configuration",
+                hint="let it read its own again (`systemctl reload`), or stop it while this"
+                " command runs",
+            )
+
+    def _ask_for_fields(self, step: Step) -> bool:
+        """Request that changed file fields are applied; return whether there are any.
+
+        A bridge that has not read the same configuration would see no change, and drop the request.
+        """
+        names = {n.secret for n in step.plan.notices if n.reason == Reason.FIELDS_CHANGED}
+        if not names or not step.world.swarm.has_state:
+            return False
+        self._must_agree(step)
+        wish = FieldsWish(timestamp(self._clock()), by=this_account()).write()
+        labels = {f"{FIELDS}{name}": wish for name in names}
+        write_state(self._wiring.swarm, self._desired.instance, labels, {})
+        self._reconciler.follower.forget()  # the event may come later than the next cycle
+        return True
+
+    def _whole_step(self, *, vault: bool = False) -> Step:
+        """Run one cycle, and another if the lease was lost during it. Raises ``Cancelled``."""
+        while True:
+            try:
+                return self.step(vault=vault)
+            except Cancelled:
+                if self._cancellation.asked:
+                    raise
+
+    def _next_step(self, end: float | None) -> Step:
+        """As ``_whole_step``, but try again for ``ELECTION`` seconds until the swarm answers."""
+        last = min(self._clock.boot() + ELECTION, inf if end is None else end)
+        while True:
+            try:
+                step = self._whole_step()
+            except NO_ANSWER as error:
+                if self._clock.boot() >= last:
+                    raise
+                self._lifecycle.tell_trouble(error)
+                self._pause(pause_after_trouble(1))
+            else:
+                self._lifecycle.tell_cycle()
+                return step
+
+    # --- the wait between two cycles -------------------------------------------------------------
+
+    def _pause(self, seconds: float) -> None:
+        """Wait, but end early on an event or a signal.
+
+        If the next cycle is due anyway, it sees everything that the events were about.
+        """
+        began = self._clock.boot()
+        if seconds > 0 and self._bell.wait(seconds) and not self._cancellation.asked:
+            now = self._clock.boot()
+            pause = self._event_pace.pause(now, took=began - self._resumed)
+            with suppress(Cancelled):
+                self._cancellation.sleep(min(began + seconds - now, pause))
+        self._bell.silence()
+        self._resumed = self._clock.boot()
+
+    def listening(self) -> AbstractContextManager[None]:
+        """Listen to the swarm's events in the background."""
+        follower = self._reconciler.follower
+        listener = Listener(lambda: Swarm(self._docker), self._bell, self._matters, follower)
+        return listener.listening()
+
+    def _matters(self, event: Event) -> bool:
+        """Return whether an event is worth a look: our own heartbeats are not."""
+        return not (self.leads and is_heartbeat(event, self._desired.instance))

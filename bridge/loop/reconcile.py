@@ -1,0 +1,296 @@
+"""Runs one cycle: lead, look, decide, apply, remember. It does not wait for services."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from typing import Any
+
+from bridge.apply.actions import Applier
+from bridge.config import Configuration
+from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.cycle import decide
+from bridge.decide.forecast import foresee
+from bridge.decide.only_planned import as_reviewed, only_planned
+from bridge.decide.remember import remember
+from bridge.decide.resolve import Asked, resolve
+from bridge.errors import SwarmError
+from bridge.evidence.acts import Author
+from bridge.evidence.auditor import Auditor, Unwritten
+from bridge.leader.standby import StandBy
+from bridge.loop.watch import Watch
+from bridge.loop.wiring import Wiring
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.changes import Forecast
+from bridge.model.cycle.memory import Memory, Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan_file import PlanFile
+from bridge.model.cycle.renewals import is_written
+from bridge.model.cycle.world import World
+from bridge.model.reporting.events import Event
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.source import Source
+from bridge.observe.swarm.cache import SwarmCache
+from bridge.report.log.actions import Journal
+from bridge.report.log.changes import News
+from bridge.report.log.lifecycle import Lifecycle
+from bridge.runtime.clock import Clock
+from bridge.runtime.processes import this_host
+from bridge.servers.state_config import write_refusals, write_state
+from bridge.servers.vault.background import BackgroundWrites
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """What one cycle saw, planned and did.
+
+    Attributes:
+        leader: Host of the bridge that acts if it is another one, whose work was only watched.
+    """
+
+    world: World
+    plan: Plan
+    outcomes: tuple[Outcome, ...]
+    leader: str = ""
+
+    @property
+    def acted(self) -> bool:
+        """Whether something was done, so that the plan is no longer up to date."""
+        return any(outcome.result == Result.DONE for outcome in self.outcomes)
+
+
+class Reconciler:
+    """Runs cycles, and keeps what one cycle needs to know from the ones before.
+
+    Args:
+        clock: Seconds since the epoch, and when somebody has set the wall clock.
+        log: A structlog logger.
+        unwritten: Evidence that the previous reconciler has left.
+    """
+
+    def __init__(
+        self,
+        configuration: Configuration,
+        wiring: Wiring,
+        clock: Clock,
+        log: Any,
+        unwritten: Unwritten | None = None,
+    ) -> None:
+        self._desired = configuration.desired
+        self._wiring = wiring
+        self._clock = clock
+        self._log = log
+        self._news = News(log)
+        self._journal = Journal(log, self._desired.instance)
+        audit = configuration.settings.audit
+        self._auditor = Auditor(
+            audit,
+            Author(self._desired.instance, this_host()),
+            write_head=self._write_head,
+            signer=wiring.vault.transit if audit and audit.transit else None,
+            log=log,
+            clock=clock,
+            unwritten=unwritten,
+        )
+        self._watch = Watch(configuration, wiring, clock)
+        self._stand_by = StandBy(wiring.vault, wiring.swarm)
+        self._memory = Memory()
+        self._reviewed: PlanFile | None = None
+        self._begun: set[str] = set()
+        self._writes = BackgroundWrites(wiring.vault, wiring.work)
+        self._applier = Applier(
+            wiring.vault,
+            wiring.swarm,
+            instance=self._desired.instance,
+            look=self._watch.swarm.look_at_all,
+            fence=wiring.lead.fence,
+            whole=wiring.cancellation.whole,
+            tell=self._tell,
+            writes=self._writes,
+        )
+
+    @property
+    def follower(self) -> SwarmCache:
+        """Receives the swarm's events, so that the next look can be smaller."""
+        return self._watch.swarm.cache
+
+    @property
+    def vault_due(self) -> float:
+        """When a cycle has to ask Vault again, seconds since the epoch."""
+        return self._watch.due
+
+    @contextmanager
+    def watching(self, ring: Callable[[], object]) -> Iterator[None]:
+        """Watch Vault, and finish slow writes, beside the cycles until the block ends.
+
+        Args:
+            ring: Wakes the loop when there is a change.
+        """
+        with self._watch.watching(ring), self._writes.enabled(ring):
+            yield
+
+    def wait_for_vault(self, seconds: float) -> None:
+        """Wait until every path was read once, for so many seconds at most."""
+        self._watch.wait_for_vault(seconds)
+
+    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+        """Return what is known about Vault, for a command beside this bridge; safe in any thread.
+
+        None while this bridge does not watch Vault.
+
+        Args:
+            patience: Most seconds to wait for answers.
+            again: Sources to read again in any case.
+        """
+        return self._watch.told(patience, again)
+
+    @property
+    def memory(self) -> Memory:
+        """What was remembered of the latest cycle."""
+        return self._memory
+
+    def stand_by(self) -> str:
+        """Send no requests for paths to Vault until the next cycle: another bridge leads.
+
+        Returns:
+            Why this bridge cannot take over from it, and a restart helps; else empty.
+        """
+        self._watch.pause()
+        return self._stand_by.look()
+
+    def lead(self) -> bool:
+        """Take or keep the leader's lease if possible; returns whether this bridge leads.
+
+        It logs changes. When this bridge becomes the leader, it forgets what it knew before, since
+        another one may have acted since.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+        """
+        self._wiring.lease.watch_period = self._watch.period
+        before = self._wiring.lead.leads, self._wiring.lead.leader
+        leads = self._wiring.lead.take()
+        if (leads, self._wiring.lead.leader) != before:
+            Lifecycle(self._log).tell_lead(self._wiring.lead.leader, leads=leads)
+        if self._wiring.lead.begun:
+            self._memory = Memory()
+            self._watch.forget()
+            self._auditor.forget()
+            self._writes.forget()
+        return leads
+
+    def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:
+        """Return what a cycle would do, and change nothing.
+
+        Args:
+            pause: Waits so many seconds before a second look if something seems to be gone.
+        """
+        self._follow_the_clock()
+        world, asked = self._watch.look(vault=True)
+        planned = decide(asked, world, self._memory, self._clock())
+        if planned.doubtful:
+            self._remember(asked, world, ())
+            pause(SECOND_LOOK)
+            world, asked = self._watch.look(vault=True)
+            planned = decide(asked, world, self._memory, self._clock())
+        return world, planned
+
+    def foresee(self, world: World, plan: Plan) -> Forecast:
+        """Return all changes that follow from a plan, including those after the next cycle."""
+        return foresee(self._desired, world, plan, self._memory, self._clock())
+
+    def keep_to(self, reviewed: PlanFile) -> None:
+        """From now on, change only what is in a reviewed plan."""
+        self._reviewed, self._begun = reviewed, set()
+
+    def step(self, *, vault: bool = False) -> Step:
+        """Run one cycle; if another bridge leads, only watch.
+
+        Args:
+            vault: Ask Vault even if that is not due yet.
+
+        Raises:
+            SwarmError: The swarm gives no usable answer.
+        """
+        leads = self.lead()
+        self._follow_the_clock()
+        world, asked = self._watch.look(vault=vault)
+        plan = decide(asked, world, self._memory, self._clock())
+        if leads and not self._watch.swarm.is_whole and is_written(plan):
+            # What is done rests on a look at the whole swarm.
+            world = replace(world, swarm=self._watch.swarm.look_at_all())
+            asked = resolve(self._desired, world)
+            plan = decide(asked, world, self._memory, self._clock())
+        if self._reviewed:
+            plan = self._only_reviewed(plan, world, self._reviewed)
+        self._watch.heed(plan, leads=leads)
+        if leads:
+            self._report_troubles(plan, world)
+            plan = self._auditor.begin(world, plan)
+        self._news.tell(plan)
+        outcomes: tuple[Outcome, ...] = ()
+        try:
+            if leads:
+                self._journal.follow(world.swarm)
+                outcomes = self._applier.apply(plan, self._must_not_act)
+                self._watch.forget_what_changed(outcomes)
+        finally:
+            self._remember(asked, world, outcomes)
+            if leads:
+                self._auditor.end()
+        self._begun |= {
+            outcome.action.service_id
+            for outcome in outcomes
+            if isinstance(outcome.action, RollService)
+            and outcome.result in (Result.DONE, Result.UNKNOWN)
+        }
+        return Step(world, plan, outcomes, "" if leads else self._wiring.lead.leader)
+
+    def _write_head(self, put: dict[str, str]) -> None:
+        """Write the head of the evidence's chain, even after a request to stop.
+
+        Otherwise the next bridge would not know the last records.
+        """
+        with self._wiring.cancellation.grace():
+            write_state(self._wiring.swarm, self._desired.instance, put, {})
+
+    def _must_not_act(self) -> bool:
+        return self._auditor.stops or self._wiring.must_not_act()
+
+    def _tell(self, outcome: Outcome) -> None:
+        self._journal.tell(outcome)
+        self._news.know(outcome)
+        self._auditor.tell(outcome)
+
+    def _only_reviewed(self, plan: Plan, world: World, reviewed: PlanFile) -> Plan:
+        """Return the part of a plan that was reviewed."""
+        shown = as_reviewed(world, plan, reviewed)
+        if shown is not world:
+            plan = decide(self._desired, shown, self._memory, self._clock())
+        return only_planned(plan, world.swarm, reviewed, self._begun)
+
+    def _remember(self, asked: Asked, world: World, outcomes: tuple[Outcome, ...]) -> None:
+        self._memory = remember(asked, self._memory, world, outcomes, self._clock())
+
+    def _report_troubles(self, plan: Plan, world: World) -> None:
+        """Write current problems to the swarm, for the commands of operators to show.
+
+        If that write fails, the cycle continues, and the next one writes them.
+        """
+        if self._wiring.must_not_act():
+            return
+        known, instance = world.swarm.refusals, self._desired.instance
+        with suppress(SwarmError):
+            self._wiring.lease.report(plan.seen)
+            if world.swarm.has_state:
+                write_refusals(self._wiring.swarm, instance, known, plan.refusals)
+
+    def _follow_the_clock(self) -> None:
+        """After somebody has set the wall clock, shift all remembered times by the same amount."""
+        by = self._clock.follow()
+        if not by:
+            return
+        self._log.warning(Event.CLOCK_SET, seconds=round(by, 1))
+        self._memory = self._memory.moved(by)
+        self._watch.move(by)

@@ -1,0 +1,202 @@
+"""What a cycle sees of both servers: the newest view of Vault, and the swarm as it is now.
+
+Vault is watched beside the cycle (``vault_watcher``). Leases are looked up within the cycle, some
+of them in each period, since a renewal follows at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+
+from bridge.config import Configuration
+from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.resolve import Asked, resolve
+from bridge.loop.wiring import Wiring
+from bridge.model.cycle.actions import CreateSecret, MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import State
+from bridge.model.stored.leased import GenerationView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.source import Source
+from bridge.observe.swarm.watcher import SwarmWatch
+from bridge.observe.vault.leases import REQUESTS, Lookups
+from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUPS
+from bridge.observe.vault.watcher import VaultWatcher
+from bridge.observe.verifier import Verifier
+from bridge.runtime.clock import Clock
+
+__all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Watch"]
+
+
+class Watch:
+    """What one bridge sees of both servers.
+
+    Looking up many leases takes long. Meanwhile the leader's lease is renewed, and the look-ups end
+    if it is lost.
+
+    Args:
+        clock: Seconds since the epoch.
+
+    Attributes:
+        swarm: Looks at the swarm.
+    """
+
+    def __init__(self, configuration: Configuration, wiring: Wiring, clock: Clock) -> None:
+        settings = configuration.settings
+        self._configured = self._desired = configuration.desired
+        self._vault = wiring.vault
+        self.swarm = SwarmWatch(wiring.swarm, self._desired.instance, clock)
+        self._stopping = lambda: wiring.cancellation.asked
+        self._clock = clock
+        self._keep_lead = wiring.lead.keep
+        self._watcher = VaultWatcher(
+            self._vault,
+            lambda: self._vault.beside(wiring.cancellation.in_place()),
+            self._desired,
+            settings,
+            clock,
+        )
+        self._view = self._watcher.view()
+        self._verifier = Verifier()
+        self._lookups = Lookups(self._vault, self._desired.instance)
+        self._max_rps = settings.vault.max_rps
+        self._lookups_due, self._created = 0.0, False
+        self._generations: Mapping[str, GenerationView] = {}
+
+    @contextmanager
+    def watching(self, ring: Callable[[], object]) -> Iterator[None]:
+        """Watch Vault in threads, and verify services, until the block ends.
+
+        Args:
+            ring: Wakes the loop.
+        """
+        with self._watcher.watching(ring), self._verifier.watching(ring):
+            yield
+
+    def wait_for_vault(self, seconds: float) -> None:
+        """Wait until every path was read once, for so many seconds at most."""
+        self._watcher.wait_for_all(seconds, self._stopping)
+
+    def pause(self) -> None:
+        """Send no requests to Vault and to services until the next look: another bridge leads."""
+        self._watcher.pause()
+        self._verifier.want(())
+
+    @property
+    def period(self) -> float:
+        """Seconds between two requests for one path, as far as ``max_rps`` allows."""
+        return self._watcher.period
+
+    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+        """Return what is known about Vault, for a command beside this bridge; safe in any thread.
+
+        None while this bridge does not watch Vault. Leases are as of the latest cycle.
+
+        Args:
+            patience: Most seconds to wait for answers.
+            again: Sources to read again in any case.
+        """
+        view = self._watcher.told(patience, again)
+        return replace(view, generations=self._generations) if view else None
+
+    @property
+    def due(self) -> float:
+        """When the next look is due for what no event reports, seconds since the epoch."""
+        vault = self._watcher.due
+        leases = self._lookups_due if self._lookups.views else float("inf")
+        return min(leases, float("inf") if vault is None else vault + self._clock.ahead)
+
+    def look(self, *, vault: bool = False) -> tuple[World, Asked]:
+        """Look at the swarm; return it with what is known about Vault, and what is asked for.
+
+        Args:
+            vault: Ask Vault for everything, even if that is not due yet.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        self._vault.keep()
+        if vault:
+            self._watcher.forget_all()
+            self._lookups_due = 0.0
+        self._watcher.go_on(self._stopping)
+        # Actions need a whole look. Where one is likely, a partial look would only cost a decision.
+        acts, self._created = self._watcher.take_changed() or self._created, False
+        view = self._watcher.view()
+        swarm = self.swarm.look_at_all() if acts else self.swarm.look()
+        view, asked = self._follow(World(view, swarm))
+        now = self._clock()
+        if self._watcher.take_lookups_asked() or now >= self._lookups_due:
+            pause = self._watcher.lookup_period(REQUESTS * len(self._generations))
+            self._lookups.age(self._max_rps * pause * LOOKUPS)
+            self._lookups_due = now + pause
+        self._lookups.look(swarm, view, self._clock, self._keep_lead)
+        sooner = self._lookups.next_look(self._clock())
+        if sooner is not None:
+            self._lookups_due = min(self._lookups_due, sooner)
+            self._watcher.hurry(sooner - self._clock())
+        self._generations = self._lookups.views
+        self._view = view = replace(view, generations=self._generations)
+        return World(view, swarm, self._verifier.found()), asked
+
+    def _follow(self, world: World) -> tuple[VaultView, Asked]:
+        """Watch the paths of trees that are needed now; return what is known and asked for then.
+
+        If threads watch, answers for new paths come later, and wake the loop.
+        """
+        view, asked = world.vault, resolve(self._configured, world)
+        if self._configured.trees and self._watcher.follow(asked.desired.sources):
+            self._watcher.go_on(self._stopping)
+            view = self._watcher.view()
+            asked = resolve(self._configured, replace(world, vault=view))
+        self._desired = asked.desired
+        return view, asked
+
+    def heed(self, plan: Plan, *, leads: bool) -> None:
+        """Plan the next looks as a plan needs them.
+
+        What needs a second look is looked at again soon, paths of secrets that are being rolled are
+        read first, and services are verified if this bridge leads.
+        """
+        if plan.doubtful:
+            # A path that was still unread is due anyway, and would be read twice.
+            read = (s for s in self._sources_of(plan.doubtful) if self._view.at(s) != NOT_YET)
+            self._watcher.want(read, SECOND_LOOK)
+            self._lookups_due = min(self._lookups_due, self._clock() + SECOND_LOOK)
+        rolling = (c.name for c in plan.conditions if c.state == State.ROLLING)
+        self._watcher.prefer(self._sources_of(rolling))
+        self._verifier.want(plan.verifications if leads else ())
+
+    def forget(self) -> None:
+        """Let the next look ask Vault for everything again."""
+        self._watcher.forget_all()
+        self.swarm.cache.forget()
+        self._lookups.forget()
+
+    def forget_what_changed(self, outcomes: Iterable[Outcome]) -> None:
+        """Let the next look ask Vault again for what this bridge has changed there."""
+        for outcome in outcomes:
+            match outcome.action:
+                case TendGeneration(step=Tend.ROTATE) | MintGeneration(rotate=True):
+                    # The path tells when static roles were rotated.
+                    self._watcher.forget(self._sources_of(concerns(outcome.action)[0]))
+                case TendGeneration(secret_id=secret_id):
+                    self._lookups.forget([secret_id])
+                case CreateSecret() if outcome.result == Result.DONE:
+                    self._created = True
+                case _:
+                    pass
+
+    def move(self, by: float) -> None:
+        """Shift all times by so many seconds, after somebody has set the clock."""
+        self.swarm.cache.forget()  # its time is that of the clock before
+        self._lookups.move(by)
+        self._lookups_due += by
+
+    def _sources_of(self, names: Iterable[str]) -> list[Source]:
+        wanted = set(names)
+        return [s.source for s in self._desired.secrets if s.name in wanted]

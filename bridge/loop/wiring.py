@@ -1,0 +1,80 @@
+"""Connects one bridge: its servers, its lead, and the cancellation that ends their waits."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from bridge.config import Configuration
+from bridge.errors import Cancelled
+from bridge.leader.fence import Lead
+from bridge.leader.lease import Lease
+from bridge.model.cycle.leadership import TTL
+from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.clock import Clock
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+
+RELEASE = 2.0
+"""Most seconds for releasing the leader's lease at the end."""
+
+
+class Wiring:
+    """Both servers and the lead of one bridge.
+
+    Requests are abandoned after a request to stop, or when the lead is lost. The leader's lease has
+    a connection of its own, since it is renewed while other requests wait for their answers.
+
+    Args:
+        ttl: Duration of the leader's lease, in seconds.
+        vault: An existing session to use, which outlives this object.
+        swarm: A connection to use instead of new ones.
+
+    Attributes:
+        cancellation: Ends all waits for a server.
+        work: Ends the waits of the cycles, but not the lease's own requests.
+    """
+
+    def __init__(
+        self,
+        configuration: Configuration,
+        *,
+        clock: Clock,
+        ttl: float = TTL,
+        vault: Vault | None = None,
+        swarm: Swarm | None = None,
+    ) -> None:
+        settings, desired = configuration.settings, configuration.desired
+        self.cancellation = Cancellation()
+        work = self.cancellation.also(lambda: not self.lead.keep())
+        self.work = work
+        self.vault = vault or Vault(settings.vault)
+        self.vault.heed(work)
+        self._owns_vault = vault is None
+        self.swarm = swarm or Swarm(settings.docker, work)
+        renewal = self.cancellation.also(lambda: self.lease.lapsed, hasty=True)
+        self._leases = swarm or Swarm(settings.docker, renewal)
+        self.lease = Lease(
+            self._leases,
+            instance=desired.instance,
+            configuration=desired.digest,
+            ttl=ttl,
+            clock=clock.boot,
+        )
+        self.lead = Lead(self.lease, lambda: self.cancellation.asked)
+
+    def must_not_act(self) -> bool:
+        """Return whether a stop was asked for, or another bridge may lead."""
+        return self.cancellation.asked or not self.lead.keep()
+
+    def close(self) -> None:
+        """Release the leader's lease, and close the connections to both servers.
+
+        If a write may still take effect, the lease is left to expire instead.
+        """
+        if not self.cancellation.unfinished:
+            with suppress(Cancelled), self.cancellation.grace(RELEASE):
+                self.lease.release()
+        if self._owns_vault:
+            self.vault.close()
+        self.swarm.close()
+        self._leases.close()

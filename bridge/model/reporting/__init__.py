@@ -1,0 +1,1 @@
+"""Log events, findings and health."""

@@ -1,0 +1,1 @@
+"""What the bridge stores on Docker secrets and in the state config."""

@@ -1,0 +1,307 @@
+"""Mirrors: Docker secrets that hold a Vault version, with what their labels keep about it.
+
+That is which version it is, whether it is good, for which services it is set aside, and which rolls
+to it were begun. No hash of the value is kept.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+from operator import attrgetter
+from types import MappingProxyType
+from typing import Any
+from weakref import WeakValueDictionary
+
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Leased
+from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
+from bridge.model.stored.requests import OperatorRequest
+from bridge.model.stored.rotation_request import Request
+from bridge.model.text.times import instant, moment
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import (
+    ADOPTED,
+    ASIDE,
+    ASKED,
+    BLOCKED,
+    END_ASKED,
+    FAILED,
+    GOOD,
+    REMADE,
+    REQUESTED,
+    ROLL,
+    SAME,
+    SHAPE,
+    UNUSED,
+    labels_by_service,
+    origin_of,
+    read_by_name,
+)
+from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.source import Source
+
+
+@dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
+class SecretVersion:
+    """A Docker secret that a bridge made, and that holds one version of a secret.
+
+    Attributes:
+        id: Id of the Docker secret.
+        docker_name: Name of the Docker secret: ``<secret>_vN``, with a suffix where that was taken.
+        created: When the engine made it, seconds since the epoch.
+        instance: Name of the bridge that made it.
+        secret: Name of the secret in the configuration.
+        good: When all services had converged and baked on it, RFC 3339; empty until then.
+        unused: Since when no service and no task refers to it, while a newer version is good,
+            RFC 3339; else empty.
+        same: Id of an earlier Docker secret with the same bytes; empty where none is known.
+        asides: Marks that set it aside, by service id; the empty id is for all services.
+        records: Roll records, by the id of the service that was rolled.
+        leased: The credential that it holds, where it is a generation of one.
+        shape: What of the version it holds, see ``Content.shape``; empty where that is not known.
+        remade: Which copy of its version it is: 0 for the first, 1 for one that an operator wanted
+            recreated.
+        adopted: When it was taken over from whoever made it by hand, RFC 3339; else empty.
+        blocks: Marks of blocked rolls, by service id.
+        about: Ids of all services that its labels are about, damaged labels too.
+        asked: The command of an operator that services go to it for, or leave it for; None where
+            there is none, and once they have.
+        requested: The request in Vault that a generation was made for; None where there was none.
+        end_asked: The command of an operator that its credential is to end at once; else None.
+        failed: When an operator dropped or replaced the mark of a failure on it, RFC 3339; else
+            empty.
+        read_from: What it was read from, where it was.
+        order: The sort key: the identity's, then which copy of the version it is.
+        rotation: Name of the rotation to its version: see ``rotation_of``.
+        events: Its id with each date about it from which seconds are counted, seconds since the
+            epoch. They were written by the engine's clock, Vault's, or that of a bridge on another
+            machine.
+    """
+
+    id: str
+    docker_name: str
+    created: float
+    instance: str
+    secret: str
+    identity: Identity
+    good: str = ""
+    unused: str = ""
+    same: str = ""
+    asides: Mapping[str, Quarantine] = field(default_factory=dict)
+    records: Mapping[str, RollRecord] = field(default_factory=dict)
+    leased: Leased | None = None
+    shape: str = ""
+    remade: int = 0
+    adopted: str = ""
+    blocks: Mapping[str, Blocked] = field(default_factory=dict)
+    about: frozenset[str] = frozenset()
+    asked: OperatorRequest | None = None
+    requested: Request | None = None
+    end_asked: OperatorRequest | None = None
+    failed: str = ""
+    read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
+    order: tuple[int, ...] = field(init=False, repr=False, compare=False)
+    rotation: str = field(init=False, repr=False, compare=False)
+    events: tuple[tuple[str, float], ...] = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        """Set once what each cycle needs: a mirror is kept until its labels change."""
+        rotation = rotation_of(self.instance, self.secret, self.identity)
+        object.__setattr__(self, "order", (*self.identity.order, self.remade))
+        object.__setattr__(self, "rotation", rotation)
+        object.__setattr__(self, "events", tuple((self.id, date) for date in self._dates()))
+
+    @property
+    def lease_role(self) -> Source | None:
+        """The role of its lease; None where it has none, or the lease is not one of that role."""
+        source, leased = self.identity.source, self.leased
+        return None if leased is None else source.lease_role(leased)
+
+    @property
+    def ties(self) -> tuple[tuple[str, ...], ...]:
+        """What its credential ends with in Vault: lease and custody, or one password of a role.
+
+        Mirrors that have one of them in common have one credential. None once it has ended.
+        """
+        source, leased = self.identity.source, self.leased
+        if leased is None or leased.ended:
+            return ()
+        if leased.lease:
+            return (leased.lease,), (leased.accessor,)
+        return ((source.namespace, source.mount, leased.role, self.identity.created),)
+
+    @property
+    def outlived(self) -> bool:
+        """Whether Vault was restored from an older snapshot, and so does not have it any more."""
+        mark = self.asides.get("")
+        return mark is not None and mark.by == By.RESTORE
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether a service failed on it, and it has not proved good since.
+
+        So it is also while ``retry`` has it tried again, and where a newer version came before
+        anybody knew how that ends.
+        """
+        if self.failed and not self.good:
+            return True
+        return any(mark.by in FAILURES for mark in self.asides.values())
+
+    def _dates(self) -> frozenset[float]:
+        texts = [self.identity.created, self.good, *(mark.at for mark in self.asides.values())]
+        texts += [block.at for block in self.blocks.values()]
+        if self.leased:
+            texts += [self.leased.retiring, *self.leased.vanished]
+        return frozenset((self.created, *(moment(text) for text in texts if text)))
+
+    @property
+    def ours_since(self) -> float:
+        """When a bridge made it or took it over, seconds since the epoch."""
+        return max(self.created, moment(self.adopted)) if self.adopted else self.created
+
+    def made_before(self, other: SecretVersion) -> bool:
+        """Return whether Vault made it before another mirror, whatever their numbers."""
+        return instant(self.identity.created) < instant(other.identity.created)
+
+    def rolled(self, service_id: str) -> bool:
+        """Return whether a roll of the service to it is done, with or without a task."""
+        record = self.records.get(service_id)
+        return bool(record and record.done)
+
+    def untried(self, service_id: str) -> RollRecord | None:
+        """Return the record of a service's roll that ended without a task to prove the version.
+
+        None where the version is good: then others have proved it.
+        """
+        return None if self.good else self.never_run_by(service_id)
+
+    def never_run_by(self, service_id: str) -> RollRecord | None:
+        """Return the record of a service's roll that ended without a task, until it has some."""
+        record = self.records.get(service_id)
+        return record if record and record.done and record.untried else None
+
+    def is_proved_for(self, service_id: str) -> bool:
+        """Return whether a service that fails on it is ill by itself.
+
+        It is good. Or the service was well on it until an operator rolled it back, and has it again
+        since it failed on what he chose: nothing else goes back to what is set aside for all.
+        """
+        record = self.open_record(service_id)
+        return bool(self.good or (record and record.back and "" in self.asides))
+
+    def is_sound_for(self, service_id: str) -> bool:
+        """Return whether a service has baked on it, or it has not failed: see ``has_failed``."""
+        return self.has_baked(service_id) or not self.has_failed
+
+    def has_baked(self, service_id: str) -> bool:
+        """Return whether tasks of a service have baked on it.
+
+        The record of another roll to it replaces the one that told so, and keeps that fact.
+        """
+        record = self.records.get(service_id)
+        return record is not None and (record.baked or bool(record.done and not record.untried))
+
+    def aside_for(self, service_id: str) -> Quarantine | None:
+        """Return the mark that sets it aside for a service: for all, or for that service alone."""
+        if not self.asides:
+            return None
+        return self.asides.get("") or self.asides.get(service_id)
+
+    def block_for(self, service_id: str) -> Blocked | None:
+        """Return the mark of a blocked roll of a service, unless it is being tried again."""
+        block = self.blocks.get(service_id)
+        return block if block and not block.again else None
+
+    def open_record(self, service_id: str) -> RollRecord | None:
+        """Return the record of a service's roll that was begun and is not done."""
+        record = self.records.get(service_id)
+        return record if record and not record.done else None
+
+    def unproven_record(self, service_id: str) -> RollRecord | None:
+        """Return the record of a service's roll to it that no task has proved yet."""
+        return self.open_record(service_id) or self.untried(service_id)
+
+    def asked_of(self, service_id: str) -> OperatorRequest | None:
+        """Return the command that a service has yet to follow; one that moves again has."""
+        record, asked = self.records.get(service_id), self.asked
+        followed = record and asked and moment(record.done) > moment(asked.at)
+        return None if followed else asked
+
+    def without_gone(self, services: Collection[str]) -> SecretVersion:
+        """Return the mirror without the marks and records of services that do not exist any more.
+
+        Args:
+            services: Ids of those that exist.
+        """
+        if all(service in services for service in self.about):
+            return self
+        records = {s: record for s, record in self.records.items() if s in services}
+        asides = {s: mark for s, mark in self.asides.items() if not s or s in services}
+        blocks = {s: block for s, block in self.blocks.items() if s in services}
+        return replace(self, records=records, asides=asides, blocks=blocks)
+
+    @classmethod
+    def read(cls, secret: DockerSecret) -> SecretVersion | None:
+        """Return the mirror that a Docker secret is; None where no bridge made it."""
+        known = _SEEN.get(secret.id)
+        if known is None or known.read_from != secret:
+            known = _read(secret)
+            if known is not None:
+                _SEEN[secret.id] = known
+        return known
+
+
+_SEEN: WeakValueDictionary[str, SecretVersion] = WeakValueDictionary()
+"""The latest mirror of each id that somebody still has: labels hardly ever change between looks.
+
+One that is gone from the swarm is gone from here with the last view of it.
+"""
+
+_NONE: Mapping[str, Any] = MappingProxyType({})
+_NOBODY: frozenset[str] = frozenset()
+"""Most have no marks and no records: all of those share these."""
+
+
+by_order = attrgetter("order")
+"""The sort key of mirrors: ``SecretVersion.order``."""
+
+
+def _read(secret: DockerSecret) -> SecretVersion | None:
+    labels = secret.labels
+    origin = origin_of(labels)
+    if origin is None:
+        return None
+    remade = labels.get(REMADE, "")
+    about = frozenset(labels_by_service(labels)) or _NOBODY
+    # Most have no mark and no record: their labels are not searched for each kind of those.
+    marks = labels if about or ASIDE in labels else {}
+    return SecretVersion(
+        id=secret.id,
+        docker_name=secret.name,
+        created=secret.created,
+        instance=origin.instance,
+        secret=origin.secret,
+        identity=origin.identity,
+        good=labels.get(GOOD, ""),
+        unused=labels.get(UNUSED, ""),
+        same=labels.get(SAME, ""),
+        asides={
+            key.removeprefix(ASIDE).removeprefix("."): Quarantine.read(value)
+            for key, value in marks.items()
+            if key == ASIDE or key.startswith(f"{ASIDE}.")
+        }
+        or _NONE,
+        records=read_by_name(marks, ROLL, RollRecord.read) or _NONE,
+        leased=Leased.read(labels),
+        shape=labels.get(SHAPE, ""),
+        remade=int(remade) if remade.isdecimal() else 0,
+        adopted=labels.get(ADOPTED, ""),
+        blocks=read_by_name(marks, BLOCKED, Blocked.read) or _NONE,
+        about=about,
+        asked=OperatorRequest.read(labels[ASKED]) if ASKED in labels else None,
+        requested=Request.read(labels[REQUESTED]) if REQUESTED in labels else None,
+        end_asked=OperatorRequest.read(labels[END_ASKED]) if END_ASKED in labels else None,
+        failed=labels.get(FAILED, ""),
+        read_from=secret,
+    )

@@ -1,0 +1,101 @@
+"""Keeps the state config below Swarm's limit of 1.5 MiB for one write, with room for a pause."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+
+from bridge.errors import SwarmRefused
+from bridge.model.stored.audit_head import AUDIT
+from bridge.model.stored.requests import PAUSE, RESUMED
+from bridge.model.versions.labels import PREFIX, REFUSED, TROUBLE
+
+MAX_REASON = 1000
+"""Characters of an operator's reason."""
+
+MAX_FOR_DIAGNOSES, MAX_FOR_REQUESTS, MAX_BYTES = 1_000_000, 1_300_000, 1_500_000
+"""The size up to which each class of labels may fill the config. The last is for pauses."""
+
+_URGENT = (PAUSE, RESUMED, AUDIT)
+_FRAMING = 12
+"""Upper bound of the bytes that protobuf adds to a label."""
+
+
+class StateFull(SwarmRefused):
+    """The state config has no room for a write."""
+
+
+def shortened(text: str, limit: int) -> str:
+    """Return a text of at most ``limit`` characters, which ends in ``…`` if it was cut."""
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"
+
+
+def within_limits(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str, str]:
+    """Return the labels to write. A write that does not enlarge the config always passes.
+
+    1. A pause, its end and the head of the evidence are never refused. They make room.
+    2. Of the troubles, as many are stored as fit. The bridge offers the rest again in each cycle.
+
+    Raises:
+        StateFull: Any other write would exceed the limit of its class.
+    """
+    size = _total(wanted)
+    if size <= MAX_FOR_DIAGNOSES or size <= _total(before):
+        return wanted
+    changed = [key for key, value in wanted.items() if before.get(key) != value]
+    if any(key.startswith(_URGENT) for key in changed):  # 1
+        return _reduced(wanted, MAX_BYTES, _savings(wanted))
+    if all(key.startswith(TROUBLE) for key in changed):  # 2
+        return _reduced(wanted, MAX_FOR_DIAGNOSES, ((key, None) for key in reversed(changed)))
+    limit = MAX_FOR_DIAGNOSES if changed[0].startswith(REFUSED) else MAX_FOR_REQUESTS
+    if size > limit:
+        raise StateFull(
+            f"the state config would have {size:,} bytes, and the limit is {limit:,}",
+            hint="let the bridge carry out pending requests, `resume` what need not stay paused, or"
+            " name fewer secrets at once; `pause` still works",
+        )
+    return wanted
+
+
+def _reduced(
+    labels: Mapping[str, str], limit: int, edits: Iterator[tuple[str, str | None]]
+) -> dict[str, str]:
+    """Apply edits until the labels fit; None removes a label."""
+    left, size = dict(labels), _total(labels)
+    for key, value in edits:
+        if size <= limit:
+            break
+        size -= _size(key, left.pop(key))
+        if value is not None:
+            left[key] = value
+            size += _size(key, value)
+    return left
+
+
+def _savings(labels: Mapping[str, str]) -> Iterator[tuple[str, str | None]]:
+    """Yield edits that save room, the least harmful first. None cancels a pause or a request."""
+    own = sorted((key for key in labels if key.startswith(PREFIX)), key=lambda k: -len(labels[k]))
+    diagnoses = (TROUBLE, REFUSED)  # the bridge finds these again
+    yield from ((key, None) for key in own if key.startswith(diagnoses))
+    for limit in (MAX_REASON, 40):
+        yield from ((k, _brief(labels[k], limit)) for k in own if not k.startswith(diagnoses))
+
+
+def _brief(value: str, limit: int) -> str:
+    """Return a label's value with its reason shortened, if it has one."""
+    try:
+        raw = json.loads(value)
+        raw["why"] = shortened(raw["why"], limit)
+        if "then" in raw:
+            raw["then"] = [_brief(queued, limit) for queued in raw["then"]]
+    except (ValueError, KeyError, TypeError):
+        return value
+    return min(value, json.dumps(raw), key=len)
+
+
+def _size(key: str, value: str) -> int:
+    return len(f"{key}{value}".encode(errors="surrogatepass")) + _FRAMING
+
+
+def _total(labels: Mapping[str, str]) -> int:
+    return sum(_size(key, value) for key, value in labels.items())

@@ -1,0 +1,1 @@
+"""The swarm's objects, as the engine lists them."""

@@ -1,0 +1,1 @@
+"""Times and names as people write them."""

@@ -1,0 +1,1 @@
+"""What was read from Vault, and what Vault must grant."""

@@ -1,0 +1,177 @@
+"""The view of Vault: what one look read, path by path. The error of a path is data too (I8)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.stored.leased import GenerationView, RoleDocument, StaticDocument
+from bridge.model.versions.source import Source
+
+
+@dataclass(frozen=True, slots=True)
+class KvVersion:
+    """One version of a KV v2 path, by its metadata.
+
+    Deleting hides a version's data, which ``undelete`` brings back; destroying erases it.
+
+    Attributes:
+        created: Vault's ``created_time``.
+        deletion_time: When it is deleted, seconds since the epoch; None for never. It may lie in
+            the future (``delete_version_after``): until then the version can be read.
+        destroyed: Whether its data was erased.
+        created_by: Who wrote it, in pairs of key and text: ``created_by`` of Vault 1.21, or
+            ``declared``, where the path's custom metadata has a ``created_by``.
+    """
+
+    created: str
+    deletion_time: float | None = None
+    destroyed: bool = False
+    created_by: tuple[tuple[str, str], ...] = ()
+
+
+def writer_of(created_by: Mapping[str, object]) -> str:
+    """Return who wrote a version, in words; empty if that is not known.
+
+    Vault's own record and what the path declares are both named: a pipeline logs in as one entity
+    for many people.
+
+    Args:
+        created_by: As in ``KvVersion``.
+    """
+    found = [str(created_by[key]) for key in ("actor", "entity_id") if created_by.get(key)][:1]
+    if declared := created_by.get("declared"):
+        found.append(f"{declared} (by the path's custom metadata)")
+    return ", ".join(found) or str(created_by.get("client_id") or "")
+
+
+@dataclass(frozen=True, slots=True)
+class KvDocument:
+    """The metadata of a KV v2 path: everything but values.
+
+    Attributes:
+        path_created: Vault's ``created_time`` of the path's metadata.
+        current: Number of the current version; 0 where none was written yet.
+        versions: The versions by number, as far back as Vault keeps them (``max_versions``).
+        annotations: The custom metadata that bridges wrote. Nothing is decided from it.
+    """
+
+    path_created: str
+    current: int
+    versions: Mapping[int, KvVersion]
+    annotations: tuple[tuple[str, str], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PathList:
+    """The paths below a prefix, in all of its folders. All are relative to it.
+
+    Attributes:
+        paths: In order.
+        denied: Folders that the bridge's token may not list.
+        requests: How many requests it took to list them.
+    """
+
+    paths: tuple[str, ...]
+    denied: tuple[str, ...] = ()
+    requests: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class Unreadable:
+    """The error with which reading a path or role ended.
+
+    Attributes:
+        everywhere: Whether it concerns Vault as a whole, and not this path alone.
+        hung: Whether no answer came in time.
+        retry_after: Seconds after which Vault asks to be asked again (``Retry-After``).
+    """
+
+    reason: Reason
+    message: str
+    everywhere: bool = False
+    hung: bool = False
+    retry_after: float = 0.0
+
+    @property
+    def away(self) -> bool:
+        """Whether Vault could not be asked, so that nothing is known about the path."""
+        return self.reason in _NOT_ASKED
+
+
+@dataclass(frozen=True, slots=True)
+class Unusable(Unreadable):
+    """Why Vault's current version cannot be used.
+
+    Attributes:
+        version: Its number, where that is known.
+    """
+
+    version: int | None = None
+
+
+_NOT_ASKED = VAULT_AWAY | {Reason.LOOKING_AGAIN}
+
+NOT_YET = Unreadable(Reason.LOOKING_AGAIN, "Vault has yet to be asked for it")
+
+Document = KvDocument | RoleDocument | StaticDocument | PathList
+
+
+def version_of(why: Unreadable) -> int | None:
+    """Return the number of the version that cannot be used; None where it is not known."""
+    return why.version if isinstance(why, Unusable) else None
+
+
+EVERYTHING = ""
+"""The name under which ``Seen`` has an error that concerns all secrets."""
+
+Seen = Mapping[str, Unreadable]
+"""Why Vault's current version of a secret cannot be used, by the secret's name."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class VaultView:
+    """What is known of Vault: each path and role as it was read last.
+
+    Attributes:
+        as_of: When the latest of it was asked for, seconds since the epoch.
+        paths: Metadata, or the error, of each of ``Desired.sources``.
+        again: When the next look is due, seconds since the epoch; None where none is planned.
+        generations: Leases and custody tokens by the id of the generation's Docker secret.
+        inferred: Whether Vault was not asked, and this is concluded from the swarm.
+        asked: When each of ``paths`` was asked for, where that was before ``as_of``.
+        unmet: Where Vault was not asked: why there is no secret of a name that is asked for, as far
+            as the bridge that leads has told that.
+        unusable: Where Vault was not asked: why its version of a secret cannot be used, by the
+            secret's name, as far as that bridge has told it. Another secret of the path may well
+            have it.
+        triggered: ``created_time`` of the newest version of ``poll.trigger`` that was seen. The
+            paths that it names may not have been read yet.
+    """
+
+    as_of: float
+    paths: Mapping[Source, Document | Unreadable]
+    again: float | None = None
+    generations: Mapping[str, GenerationView] = field(default_factory=dict)
+    inferred: bool = False
+    asked: Mapping[Source, float] = field(default_factory=dict)
+    unmet: Seen = field(default_factory=dict)
+    unusable: Seen = field(default_factory=dict)
+    triggered: str = ""
+
+    def at(self, source: Source) -> Document | Unreadable:
+        """Return what is known of a path or role; ``NOT_YET`` where it was never asked for."""
+        return self.paths.get(source, NOT_YET)
+
+    def asked_at(self, source: Source) -> float:
+        """Return when a path or role was asked for, seconds since the epoch."""
+        return self.asked.get(source, self.as_of)
+
+    @property
+    def login_refused(self) -> bool:
+        """Whether Vault answers, and refuses the login."""
+        return any(
+            isinstance(seen, Unreadable) and seen.reason == Reason.LOGIN_REFUSED
+            for seen in self.paths.values()
+        )

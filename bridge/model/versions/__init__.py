@@ -1,0 +1,1 @@
+"""What identifies a version: its source, its number, its name and its labels."""

@@ -1,0 +1,1 @@
+"""Reads the swarm, and caches it between its events."""

@@ -1,0 +1,243 @@
+"""Keeps the latest look at the swarm, and what of it has to be looked at again.
+
+The engine sends an event for each change of a service, a Docker secret, a config or a node, but not
+for changes of tasks. So between two whole looks the bridge only asks about objects that an event
+named, and about services whose tasks are being replaced. In an idle swarm that is nothing.
+
+Events are only hints: the engine forgets them when it restarts, and may lose some when the managers
+elect another leader. So everything is looked at again
+
+1. every ``WHOLE`` seconds,
+2. after the stream of events was opened again; without a stream, every look is whole,
+3. after a service was removed, whose tasks may still run, or a node changed, since that affects how
+   its tasks count,
+4. if an object is older than before: the swarm was restored, or a manager lags,
+5. after a look that failed halfway, or in which something was not understood.
+
+Every action is based on a whole look (see ``Reconciler``). A partial look only finds out whether
+there is something to do. So if it misses something, the action comes later, but is never wrong.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from bridge.model.swarm.service import MOVING, Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import state_config_name
+
+WHOLE = 60.0
+"""Seconds after which everything is looked at again."""
+
+MOST_SERVICES = 50
+MOST_SECRETS = 10
+"""Most objects that are requested by their ids: services in one request, Docker secrets in one
+each. If there are more, everything is listed."""
+
+Event = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    """One look, and what the next one needs from it.
+
+    Attributes:
+        down: Ids of the nodes that are down.
+        known: Ids of all nodes; None if not all are known.
+        indexes: The version index of each service and Docker secret, by its id.
+    """
+
+    view: SwarmView
+    down: frozenset[str]
+    known: frozenset[str] | None
+    indexes: Mapping[str, int]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Again:
+    """What a partial look asks about; if it is empty, no request is sent.
+
+    Attributes:
+        services: Ids of the services to look at again, with their tasks.
+        secrets: Ids of the Docker secrets.
+        config: Whether to read the state config again.
+    """
+
+    services: frozenset[str] = frozenset()
+    secrets: frozenset[str] = frozenset()
+    config: bool = False
+
+
+@dataclass(slots=True)
+class _Outdated:
+    """What events have made outdated since the latest look began."""
+
+    everything: bool = False
+    services: set[str] = field(default_factory=set)
+    secrets: set[str] = field(default_factory=set)
+    config: bool = False
+
+    def take(self, event: Event, instance: str) -> None:
+        """Note what an event makes outdated: everything, if it is not understood."""
+        try:
+            kind, action, actor = event["Type"], event["Action"], event["Actor"]
+            found, name = actor["ID"], (actor.get("Attributes") or {}).get("name")
+        except (KeyError, TypeError, AttributeError):
+            self.everything = True
+            return
+        match kind, action:
+            case "secret", _:
+                self.secrets.add(found)
+            case "service", "create" | "update":
+                self.services.add(found)
+            case "config", _:
+                self.config = self.config or name in (None, state_config_name(instance))
+            case _:
+                self.everything = True
+        if self.everything or self.is_much:
+            # A bridge that stands by hears for weeks, and looks at nothing.
+            self.everything = True
+            self.services.clear()
+            self.secrets.clear()
+
+    @property
+    def is_much(self) -> bool:
+        """Whether a whole look costs less."""
+        return len(self.services) > MOST_SERVICES or len(self.secrets) > MOST_SECRETS
+
+
+class SwarmCache:
+    """The latest look at the swarm, and what is outdated in it.
+
+    Another thread may report events at any time. Those that come during a look count for the next
+    one.
+
+    Args:
+        instance: Name of the bridge, whose Docker secrets and state config matter.
+    """
+
+    def __init__(self, instance: str) -> None:
+        self._instance = instance
+        self._lock = threading.Lock()
+        self._seen: Seen | None = None
+        self._whole_at = 0.0
+        self._listening = self._stopped = False
+        self._outdated = _Outdated()
+
+    # --- from the thread that listens -------------------------------------------------------------
+
+    def opened(self) -> None:
+        """Called when a stream of events was opened; it does not contain earlier events."""
+        with self._lock:
+            self._listening = self._outdated.everything = True
+
+    def closed(self) -> None:
+        """Called when the stream has ended."""
+        with self._lock:
+            self._listening = False
+
+    def heard(self, event: Event) -> None:
+        """Called for each event."""
+        with self._lock:
+            self._outdated.take(event, self._instance)
+
+    # --- from the thread that looks ---------------------------------------------------------------
+
+    def forget(self) -> None:
+        """Make the next look a whole one."""
+        self._seen = None
+
+    def stop(self) -> None:
+        """Make every look a whole one from now on."""
+        self._stopped = True
+
+    def begin(self, now: float) -> tuple[Seen, Again] | None:
+        """Begin a look: return the latest one, and what of it has to be looked at again.
+
+        None means everything. Unless ``keep`` follows, the next look is a whole one.
+
+        Args:
+            now: Monotonic seconds.
+        """
+        with self._lock:
+            outdated, self._outdated = self._outdated, _Outdated()
+            listening = self._listening
+        seen, self._seen = self._seen, None
+        if seen is None or outdated.everything or self._stopped or not listening:
+            return None
+        if now >= self._whole_at + WHOLE or seen.view.unread:
+            return None
+        outdated.services |= moving(seen.view, self._instance)
+        if outdated.is_much:
+            return None
+        return seen, Again(
+            services=frozenset(outdated.services),
+            secrets=frozenset(outdated.secrets),
+            config=outdated.config,
+        )
+
+    def keep(self, seen: Seen, now: float | None = None) -> None:
+        """Keep a look that has ended.
+
+        Args:
+            now: When it began, if it was a whole one.
+        """
+        self._seen = seen
+        if now is not None:
+            self._whole_at = now
+
+
+def moving(view: SwarmView, instance: str) -> frozenset[str]:
+    """Return the ids of the services whose tasks are looked at again, since no event reports tasks.
+
+    1. This bridge has begun a roll of the service, and has not noted its end.
+    2. The service is on a mirrored version that is not good yet, and is to have tasks.
+    3. The service has a mirrored version, and the engine is updating it, or its tasks are not as
+       they should be. The engine ends and starts tasks without an event.
+    """
+    own = {mirror.id for mirror in view.mirrors if mirror.instance == instance}
+    rolled = {
+        service_id
+        for service_id, mirrors in view.open_records.items()
+        if service_id in view.service_by_id and any(mirror.id in own for mirror in mirrors)
+    }  # 1
+    proving = {
+        service.id
+        for mirror_id in own
+        if not view.mirror_by_id[mirror_id].good
+        for service in view.services_by_secret.get(mirror_id, ())
+        if service.desired_tasks and not service.reruns
+    }  # 2
+    unsettled = {
+        service.id
+        for service in view.services
+        if not is_settled(service, view.tasks_by_service.get(service.id, ()))
+        and not own.isdisjoint(_held(service, view.tasks_by_service.get(service.id, ())))
+    }  # 3
+    return frozenset(rolled | proving | unsettled)
+
+
+def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
+    """Return whether the engine has nothing more to do for a service, as far as its tasks show.
+
+    1. Not if it changed during the look, or is being updated.
+    2. A job, or a service whose tasks are not restarted, is settled: its tasks end when they are
+       done.
+    3. Otherwise as many tasks must run as desired, all with the secrets of the Spec. Other live
+       tasks may only be on nodes that are down, which report nothing.
+    """
+    if service.torn or service.update in MOVING:  # 1
+        return False
+    if service.reruns:  # 2
+        return True
+    live = [task for task in tasks if task.live and not task.ghost]  # 3
+    well = all(task.running and service.secret_ids <= task.secret_ids for task in live)
+    return well and len(live) == service.desired_tasks
+
+
+def _held(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
+    """Return the ids of the Docker secrets that a service and its unfinished tasks refer to."""
+    return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))

@@ -1,0 +1,136 @@
+"""Listens to the swarm's events. They only wake the loop, which then looks at the swarm itself."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Generator, Mapping
+from typing import Any, Protocol
+
+from bridge.errors import NotGranted, SwarmUnreachable
+from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.reporting.events import Event as Told
+from bridge.runtime.logs import logger, where
+from bridge.runtime.wakeup import Wakeup
+from bridge.servers.swarm import Swarm
+
+SHORTEST_PAUSE = 1.0
+LONGEST_PAUSE = 60.0
+"""Longest pause in seconds before the stream is opened again."""
+
+Event = Mapping[str, Any]
+
+
+def is_heartbeat(event: Event, instance: str) -> bool:
+    """Return whether an event is a write of the leader's lease."""
+    attributes = (event.get("Actor") or {}).get("Attributes") or {}
+    name = lease_config_name(instance)
+    return event.get("Type") == "config" and attributes.get("name") == name
+
+
+class Follower(Protocol):
+    """Receives the events of the stream."""
+
+    def opened(self) -> None:
+        """Called when a stream was opened; it does not contain earlier events."""
+
+    def closed(self) -> None:
+        """Called when the stream has ended."""
+
+    def heard(self, event: Event) -> None:
+        """Called for each event."""
+
+
+class Listener:
+    """Listens to the swarm's events in a thread of its own, and survives all errors there.
+
+    Args:
+        connect: Opens a connection to listen on; called again after each error.
+        bell: Rings for each event that matters.
+        matters: Returns whether an event requires a look.
+        follower: Gets each event before the bell rings, and learns when a stream opens and ends.
+    """
+
+    def __init__(
+        self,
+        connect: Callable[[], Swarm],
+        bell: Wakeup,
+        matters: Callable[[Event], bool],
+        follower: Follower | None = None,
+    ) -> None:
+        self._connect = connect
+        self._bell = bell
+        self._matters = matters
+        self._follower = follower
+        self._over = threading.Event()
+        self._reported: type[Exception] | None = None
+        self._log = logger()
+
+    @contextlib.contextmanager
+    def listening(self) -> Generator[None]:
+        """Listen until the block ends."""
+        threading.Thread(target=self._listen, daemon=True).start()
+        try:
+            yield
+        finally:
+            self._over.set()
+
+    def _listen(self) -> None:
+        pause = SHORTEST_PAUSE
+        while not self._over.is_set():
+            try:
+                opened = self._hear()
+            except Exception as error:  # noqa: BLE001 - without events every change is seen late
+                self._report(error)
+                opened = False
+            pause = SHORTEST_PAUSE if opened else min(pause * 2, LONGEST_PAUSE)
+            self._over.wait(pause)
+
+    def _hear(self) -> bool:
+        """Ring for the events of one stream until it ends; return whether it was open at all."""
+        opened = False
+        events = self._connect()
+        try:
+            for event in events.events():
+                self._tell(event, first=not opened)
+                opened, self._reported = True, None
+                if self._over.is_set():
+                    break
+                if self._matters(event):
+                    self._bell.ring()
+        except SwarmUnreachable:
+            pass  # the next look at the swarm says so
+        except NotGranted as error:
+            self._report_missing(error)
+        finally:
+            if self._follower:
+                self._follower.closed()
+            events.close()
+        return opened
+
+    def _tell(self, event: Event, *, first: bool) -> None:
+        """Inform the follower; the first event means that the stream is open, and may be empty."""
+        if self._follower is None:
+            return
+        if first:
+            self._follower.opened()
+        if event:
+            self._follower.heard(event)
+
+    def _report_missing(self, error: NotGranted) -> None:
+        """Log once that the bridge may not listen; no look at the swarm would show it."""
+        if self._reported is not NotGranted:
+            self._log.warning(
+                Told.EVENTS_NOT_GRANTED,
+                message=f"{error}; what others do is seen with the next look only",
+            )
+        self._reported = NotGranted
+
+    def _report(self, error: Exception) -> None:
+        """Log an unexpected error, once while it stays the same."""
+        if self._reported is not type(error):
+            self._log.error(
+                Told.EVENTS_FAILED,
+                error=where(error),
+            )
+        self._reported = type(error)

@@ -1,0 +1,112 @@
+"""Stores what is known about each lease, and selects which ones to look up again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+
+from bridge.model.stored.leased import GenerationView, Life, Unknown
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Unreadable, VaultView
+from bridge.observe.vault.cache import MOST_HUNG
+from bridge.observe.vault.read import look_at_generation
+from bridge.servers.vault import Vault
+
+REQUESTS = 2
+"""Requests to Vault for looking up one generation."""
+
+LEAST_PAUSE = 1.0
+"""Fewest seconds between two rounds of look-ups, even if a lease ends soon."""
+
+
+class Lookups:
+    """Keeps Vault's answer for each generation until it is looked up again."""
+
+    def __init__(self, vault: Vault, instance: str) -> None:
+        self._vault = vault
+        self._instance = instance
+        self._views: dict[str, GenerationView] = {}
+        self._ends: dict[str, float] = {}
+
+    @property
+    def views(self) -> Mapping[str, GenerationView]:
+        """What is known about each generation, by the id of its Docker secret."""
+        return dict(self._views)
+
+    def move(self, by: float) -> None:
+        """Shift all times by so many seconds, after somebody has set the clock."""
+        self._views = {key: view.moved(by) for key, view in self._views.items()}
+        self._ends = {key: end + by for key, end in self._ends.items()}
+
+    def forget(self, secret_ids: Iterable[str] | None = None) -> None:
+        """Let the next look ask about some generations, or about all."""
+        for secret_id in list(self._views if secret_ids is None else secret_ids):
+            self._views.pop(secret_id, None)
+
+    def age(self, budget: float) -> None:
+        """Let the next look ask about doubtful generations, and those with the oldest answers.
+
+        The previous answer already shows when a lease has to be renewed, so hundreds of leases need
+        not be looked up each time.
+
+        Args:
+            budget: Requests that the next look may spend on generations without doubt.
+        """
+        most = max(1, int(budget / REQUESTS))
+        plain = {key: view for key, view in self._views.items() if view.is_plain}
+        oldest = sorted(plain, key=lambda key: plain[key].as_of)[:most]
+        self._views = {key: view for key, view in plain.items() if key not in oldest}
+
+    def look(
+        self,
+        swarm: SwarmView,
+        vault: VaultView,
+        clock: Callable[[], float],
+        between: Callable[[], object] = lambda: None,
+    ) -> None:
+        """Ask about what is not known. While Vault as a whole is unavailable, nothing is known.
+
+        Args:
+            between: Called before each generation, since many of them take long.
+        """
+        away = (s for s in vault.paths.values() if isinstance(s, Unreadable) and s.everywhere)
+        seen = next(away, None)
+        down = Unknown(seen.reason, seen.message) if seen else None
+        known, self._views, failed = self._views, {}, 0
+        for mirror in swarm.mirrors:
+            if not self._is_asked_about(mirror):
+                continue
+            view, now = known.get(mirror.id), clock()
+            if down:
+                view = GenerationView(now, down, down)
+            elif view is None or view.is_outdated(now):
+                between()
+                view = look_at_generation(self._vault, mirror, now)
+                if isinstance(view.lease, Unknown) and view.lease.away:
+                    failed += 1
+                    hopeless = failed >= MOST_HUNG or not self._vault.is_up()
+                    down = view.lease if hopeless else None
+            self._views[mirror.id] = self._with_end(mirror.id, view)
+
+    def next_look(self, now: float) -> float | None:
+        """Return when to ask Vault at the latest, before a lease may end unnoticed; else None."""
+        times: list[float] = []
+        for secret_id, view in self._views.items():
+            if isinstance(view.lease, Life):
+                self._ends[secret_id] = view.lease.ends
+            elif isinstance(view.lease, Unknown) and self._ends.get(secret_id, 0.0) > now:
+                times.append(now + max(LEAST_PAUSE, (self._ends[secret_id] - now) / 4))
+        self._ends = {key: end for key, end in self._ends.items() if key in self._views}
+        return min(times, default=None)
+
+    def _with_end(self, secret_id: str, view: GenerationView) -> GenerationView:
+        """Return a view that keeps when a lease ends, also while Vault does not answer."""
+        if not isinstance(view.lease, Unknown):
+            return view
+        return replace(view, lease=replace(view.lease, ends=self._ends.get(secret_id, 0.0)))
+
+    def _is_asked_about(self, mirror: SecretVersion) -> bool:
+        leased = mirror.leased
+        ours = mirror.instance == self._instance
+        return ours and leased is not None and bool(leased.lease) and not leased.ended

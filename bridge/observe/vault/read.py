@@ -1,0 +1,175 @@
+"""Looks at Vault and converts its answers; an error of one path becomes data."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from bridge.errors import NOT_UNDERSTOOD, LoginRefused, VaultRefused, VaultUnreachable
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import Fate, GenerationView, Gone, Life, Unknown, custody_meta
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import instant
+from bridge.model.vault.view import Document, Unreadable, VaultView
+from bridge.model.versions.source import Source
+from bridge.observe.vault.cache import VaultAnswers
+from bridge.servers.vault import Vault
+from bridge.sources.folder import Apart, Unit
+from bridge.sources.kinds import kind_of
+from bridge.sources.units import Units
+
+_NANO = 1_000_000_000
+_FOR_EVER = 10 * 365 * 86400.0
+
+Json = Mapping[str, Any]
+
+
+def look_at_vault(vault: Vault, units: Units, now: float) -> VaultView:
+    """Return what Vault has at each path and role, each read once.
+
+    If Vault as a whole does not answer, the rest of the look is skipped.
+
+    Args:
+        units: All of them. It records which ones cannot be read together.
+    """
+    answers = VaultAnswers(units.sources)
+    left = deque(units.at(now))
+    while left and not answers.down:
+        unit = left.popleft()
+        seen = look_at(vault, unit, patient=answers.patient)
+        if isinstance(seen, Apart):
+            units.learn(unit, seen, now)
+            unknown = {source for each in (unit, *left) for source in each}
+            left = deque(each for each in units.at(now) if each.sources[0] in unknown)
+        else:
+            answers.note(seen, now, now, up=is_up_after(vault, seen))
+    return answers.view(0.0)
+
+
+def is_up_after(vault: Vault, seen: Mapping[Source, Document | Unreadable]) -> bool:
+    """Return whether Vault as a whole answers; asked only if an answer raises doubt."""
+    doubts = any(isinstance(each, Unreadable) and each.everywhere for each in seen.values())
+    return not doubts or vault.is_up()
+
+
+def look_at(
+    vault: Vault, unit: Unit, *, patient: bool
+) -> Mapping[Source, Document | Unreadable] | Apart:
+    """Return what Vault has at the sources of a unit, or why they cannot be read together.
+
+    1. If a source is missing from a list, or its entry is not understood, it is read on its own.
+       Only the answer for the path itself proves that nothing is there (I9), or shows what is wrong
+       (I8).
+    2. If Vault gives no usable answer for a list, one source is read on its own. If that fails too,
+       Vault is unavailable, and not only the list.
+
+    Args:
+        patient: Whether to retry after errors that pass.
+    """
+    first, *_ = unit
+    if unit.folder is None:
+        return {first: _document(vault, first, patient=patient)}
+    try:
+        listed = kind_of(first).look_together(vault, unit, patient=patient)
+    except (VaultUnreachable, LoginRefused):
+        seen = _document(vault, first, patient=False)  # 2
+        if isinstance(seen, Unreadable) and seen.away:
+            return dict.fromkeys(unit, seen)
+        return Apart.NO_ANSWER
+    if isinstance(listed, Apart):
+        return listed
+    found: dict[Source, Document | Unreadable] = {}
+    for source in unit:
+        found[source] = listed.get(source) or _document(vault, source, patient=patient)  # 1
+    return found
+
+
+def _document(vault: Vault, source: Source, *, patient: bool) -> Document | Unreadable:
+    try:
+        return kind_of(source).look(vault, source, patient=patient)
+    except VaultUnreachable as error:
+        return Unreadable(
+            Reason.VAULT_UNREACHABLE,
+            str(error),
+            error.everywhere,
+            error.hung,
+            error.retry_after,
+        )
+    except LoginRefused as error:
+        return Unreadable(Reason.LOGIN_REFUSED, str(error), error.everywhere)
+    except VaultRefused as error:
+        return Unreadable(Reason(error.reason), str(error))
+    except NOT_UNDERSTOOD:
+        return Unreadable(
+            Reason.VAULT_UNREACHABLE, f"Vault's metadata of {source} is not understood"
+        )
+
+
+def look_at_generation(vault: Vault, mirror: SecretVersion, now: float) -> GenerationView:
+    """Return what Vault knows about a generation's lease, and the custody token that holds it.
+
+    Vault reports times by its own clock. They are converted with the seconds that are left, so that
+    a difference between the two clocks does not matter.
+    """
+    leased = mirror.leased
+    if leased is None:
+        raise AssertionError("only generations are looked at")
+    if mirror.lease_role is None:
+        message = f"the lease that {mirror.docker_name} names is not one of {leased.role}"
+        foreign = Unknown(Reason.FOREIGN_LEASE, message, foreign=True)
+        return GenerationView(now, foreign, foreign)
+    if mirror.lease_role.namespace != vault.namespace:
+        message = f"{mirror.docker_name} belongs to another namespace than `vault.namespace`"
+        elsewhere = Unknown(Reason.UNMAPPED, message)
+        return GenerationView(now, elsewhere, elsewhere)
+    lease = _fate(lambda: vault.leases.lease(leased.lease), now)
+    if isinstance(lease, Unknown):
+        return GenerationView(now, lease, lease)
+
+    def is_ours(token: Json) -> bool:
+        return vault.leases.is_ours(dict(token), custody_meta(mirror.instance, mirror.secret))
+
+    custody = _fate(lambda: vault.leases.token(leased.accessor), now, is_ours)
+    return GenerationView(now, lease, custody)
+
+
+def _fate(
+    look: Callable[[], Json | None], now: float, is_ours: Callable[[Json], bool] = lambda _: True
+) -> Fate:
+    try:
+        found = look()
+        if found is None:
+            return Gone()
+        return replace(read_life(found, now), foreign=not is_ours(found))
+    except VaultUnreachable as error:
+        return Unknown(Reason.VAULT_UNREACHABLE, str(error))
+    except LoginRefused as error:
+        return Unknown(Reason.LOGIN_REFUSED, str(error))
+    except VaultRefused as error:
+        return Unknown(Reason(error.reason), str(error))
+    except NOT_UNDERSTOOD:
+        return Unknown(Reason.VAULT_UNREACHABLE, "Vault's answer on a lease is not understood")
+
+
+def read_life(raw: Json, now: float) -> Life:
+    """Read Vault's answer for a lease or a token, which use the same fields for their times."""
+    left = float(raw["ttl"])
+    if not raw.get("expire_time"):  # as of a root token, which has no issue_time either
+        return Life(
+            started=now, ends=now + _FOR_EVER, granted=_FOR_EVER, renewed=True, period=_FOR_EVER
+        )
+    issued, failed = instant(raw["issue_time"]), str(raw.get("revoke_error") or "")
+    ends = instant(raw["expire_time"])
+    renewal = raw.get("last_renewal")
+    given = instant(renewal) if renewal else issued
+    return Life(
+        started=now + left - (ends - issued) / _NANO,
+        ends=now + left,
+        granted=(ends - given) / _NANO,
+        renewed=bool(renewal),
+        period=float(raw.get("period") or 0),
+        longest=float(raw.get("explicit_max_ttl") or 0),
+        failed=failed,
+    )

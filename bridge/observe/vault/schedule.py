@@ -1,0 +1,253 @@
+"""Plans when to ask Vault for each path. Pure: it reads no clock.
+
+1. Each path is read once in each period, counted from one request to the next, however long the
+   answer takes. Each has its own place in the period, which spreads the requests evenly.
+2. Of the requests that are due, those that something waits for come first, then the oldest.
+3. A path that could not be read is read again in the next period. It does not slow down others
+   (I8).
+4. While Vault as a whole is unavailable, only one path is requested, with growing pauses, and not
+   before the time that Vault names (``Retry-After``). After an answer, all paths are due.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Collection, Iterable, Sequence
+
+from bridge.model.versions.source import Source
+from bridge.sources.folder import Unit
+
+LONGEST_PAUSE = 60.0
+"""Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
+
+_MOST_DOUBLINGS = 10
+_NEVER = float("inf")
+
+
+class VaultSchedule:
+    """Knows when each unit is due, in seconds of any one clock.
+
+    Args:
+        units: Everything that is requested; each source is in one unit.
+        period: Seconds between two requests for the same unit.
+        offset: Place of the first unit in the period, from 0 to 1, so that two bridges do not ask
+            at the same moments.
+        brisk: Replaces the period in the pauses after an outage and after a read out of turn.
+
+    Attributes:
+        away: Whether Vault as a whole is unavailable.
+        resumes: When Vault is asked again while it is unavailable.
+    """
+
+    def __init__(
+        self, units: Sequence[Unit], period: float, offset: float, brisk: float | None = None
+    ) -> None:
+        self.away = False
+        self.resumes = 0.0
+        self._period, self._brisk = period, brisk or period
+        self._again: dict[Unit, float] = {}
+        self._offset = offset
+        self._troubles = 0
+        self._probing = False
+        self._left_alone = 0.0
+        self._lay_out(units, {})
+
+    @property
+    def period(self) -> float:
+        """Seconds between two requests for the same unit, without errors."""
+        return self._period
+
+    @property
+    def count(self) -> int:
+        """Number of units, which is the number of requests for a look at everything."""
+        return len(self._units)
+
+    def due(self) -> float:
+        """Return when the next request is due; infinity while all units are being read."""
+        if self.away:
+            return _NEVER if self._probing or not self._due else self.resumes
+        first = self._first()
+        return _NEVER if first is None else max(self._due[first], self._left_alone)
+
+    def take(self, now: float) -> Unit | None:
+        """Return the unit to read now, and mark it as being read; None if nothing is due."""
+        if self.due() > now:
+            return None
+        before = [n for n in self._wanted | self._preferred if self._due.get(n, _NEVER) <= now]
+        number = min(before, key=self._due.__getitem__, default=self._first())
+        if number is None:
+            return None
+        self._wanted.discard(number)
+        self._due.pop(number, None)
+        self._probing = self.away
+        return self._units[number]
+
+    def answered(self, unit: Unit, started: float, pause: float = 0.0) -> None:
+        """Plan when to read a unit again, after an answer.
+
+        Args:
+            pause: Fewest seconds from this request to the next one.
+        """
+        if self.away:
+            self.away = self._probing = False
+            self._troubles = 0
+            self.all_due(started)
+        number, again = self._unit_of.get(unit.sources[0]), self._again.pop(unit, started)
+        if number is not None and self._units[number] is unit:
+            due = max(self._next_place(number, started), started + pause)
+            self._plan(number, min(due, again) if again > started else due)
+
+    def failed(self, unit: Unit, now: float, retry_after: float) -> None:
+        """Plan the next attempt after Vault as a whole gave no answer.
+
+        Args:
+            retry_after: Seconds that Vault asks to wait (``Retry-After``).
+        """
+        if retry_after:
+            self.rest(now + retry_after)
+        if not self.away or self._probing:
+            self._troubles = min(self._troubles + 1, _MOST_DOUBLINGS)
+            pause = self._brisk * 2.0**self._troubles
+            pause = min(pause, max(self._brisk, LONGEST_PAUSE))
+            self.resumes = now + pause
+        # Else it is one of several that were under way when Vault went away.
+        self.resumes = max(self.resumes, self._left_alone)
+        self.away, self._probing = True, False
+        number = self._unit_of.get(unit.sources[0])
+        if number is not None:
+            self._plan(number, now)
+
+    def rest(self, until: float) -> None:
+        """Request nothing before this time, since Vault asks to wait."""
+        self._left_alone = max(self._left_alone, until)
+
+    def hurry(self, when: float) -> None:
+        """While Vault is unavailable, ask again by this time, but not before the time it named."""
+        if self.away:
+            self.resumes = min(self.resumes, max(when, self._left_alone))
+
+    def prefer(self, sources: Iterable[Source]) -> None:
+        """Read these first of what is due, until the next call."""
+        self._preferred.clear()
+        self._preferred.update(self._unit_of[s] for s in sources if s in self._unit_of)
+
+    def want(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
+        """Read these by this time at the latest; a request under way that is older does not count.
+
+        Args:
+            first: Whether they go before others that are due.
+        """
+        for source in sources:
+            number = self._unit_of.get(source)
+            if number is None:
+                continue
+            if first:
+                self._wanted.add(number)
+            if number not in self._due:
+                unit = self._units[number]
+                self._again[unit] = max(when, self._again.get(unit, when))
+            elif self._due[number] > when:
+                self._plan(number, when)
+
+    def all_due(self, now: float) -> None:
+        """Make everything due that is not being read already, in the order of the units.
+
+        This also applies while Vault is unavailable, but not before the time that Vault named.
+        """
+        self.hurry(now)
+        for number in self._due:
+            self._due[number] = now
+        self._heap = [(now, number) for number in sorted(self._due)]
+
+    def lay_out(self, units: Sequence[Unit], period: float, brisk: float | None = None) -> None:
+        """Use other units from now on; each source remains due at the same time.
+
+        A unit that is being read stays so: a list of very many folders is not begun a second time.
+        """
+        due = {
+            s: self._due[n] for n, unit in enumerate(self._units) for s in unit if n in self._due
+        }
+        wanted, preferred = (
+            [s for n in numbers for s in self._units[n]]
+            for numbers in (self._wanted, self._preferred)
+        )
+        under_way = {id(unit) for n, unit in enumerate(self._units) if n not in self._due}
+        self._period, self._brisk = period, brisk or period
+        self._lay_out(units, due, under_way)
+        self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
+        self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
+
+    def _lay_out(
+        self,
+        units: Sequence[Unit],
+        due: dict[Source, float],
+        under_way: Collection[int] = frozenset(),
+    ) -> None:
+        self._units = list(units)
+        self._unit_of = {source: n for n, unit in enumerate(units) for source in unit}
+        self._wanted: set[int] = set()
+        self._preferred: set[int] = set()
+        self._due = {
+            n: min(due.get(source, 0.0) for source in unit)
+            for n, unit in enumerate(units)
+            if id(unit) not in under_way
+        }
+        self._heap = [(when, number) for number, when in self._due.items()]
+        heapq.heapify(self._heap)
+
+    def _first(self) -> int | None:
+        """Return the unit that is due first, if any."""
+        while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
+            heapq.heappop(self._heap)
+        return self._heap[0][1] if self._heap else None
+
+    def _next_place(self, number: int, started: float) -> float:
+        """Return the time of a unit's next place, at least half a brisk period after a request."""
+        place = (self._offset + number / len(self._units)) % 1.0 * self._period
+        periods = (started + self._brisk / 2 - place) // self._period + 1
+        return place + periods * self._period
+
+    def _plan(self, number: int, when: float) -> None:
+        self._due[number] = when
+        heapq.heappush(self._heap, (when, number))
+
+
+def watch_period(interval: float | None, units: int, max_rps: float) -> float:
+    """Return the seconds between two requests for one path, before ``pace_of`` slows ``auto``.
+
+    Args:
+        interval: The configured value. None: as often as half of ``max_rps`` allows, with
+            ``SHORTEST_PERIOD`` and ``LONGEST_PERIOD`` as limits.
+        units: Requests for a look at everything.
+    """
+    least = units / (max_rps * MOST_OF_RPS)
+    if interval is None:
+        interval = min(max(units / (max_rps / 2), SHORTEST_PERIOD), LONGEST_PERIOD)
+    return max(interval, least)
+
+
+def list_pause(requests: int, units: int, period: float, max_rps: float) -> float:
+    """Return the seconds between two lists of paths, which use what the watch of units leaves.
+
+    That is at least a third of the requests, see ``with_lists``.
+
+    Args:
+        requests: How many requests all lists take.
+        units: As for ``watch_period``, which returned the period.
+    """
+    most = max_rps * MOST_OF_RPS
+    return requests / max(most - units / period, most / 3)
+
+
+def with_lists(units: int, requests: int) -> int:
+    """Return the requests from which the period is computed: lists count for a third at most.
+
+    So a tree with very many folders is listed rarely, and does not slow down other paths.
+    """
+    return units + min(requests, units // 2)
+
+
+SHORTEST_PERIOD = 1.0
+LONGEST_PERIOD = 30.0
+MOST_OF_RPS = 0.75
+"""Largest part of ``max_rps`` for watching; the rest is for leases."""

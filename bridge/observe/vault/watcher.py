@@ -1,0 +1,514 @@
+"""Watches Vault beside the cycle: reads each path at its own pace, and provides the results.
+
+The cycle takes the newest view and continues, however long a look takes. Nothing is decided here:
+an answer that differs from the last one only wakes the loop.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import threading
+from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from dataclasses import replace
+from math import inf
+
+from bridge.errors import Cancelled, VaultError, VaultUnreachable
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import Settings
+from bridge.model.reporting.events import Event
+from bridge.model.vault.view import PathList, VaultView
+from bridge.model.versions.source import Source
+from bridge.observe.vault import throttle, trigger
+from bridge.observe.vault.cache import Seen, VaultAnswers, is_away
+from bridge.observe.vault.pace import Load, RecentChanges, pace_of
+from bridge.observe.vault.read import is_up_after, look_at
+from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
+from bridge.runtime.clock import Clock
+from bridge.runtime.logs import logger, where
+from bridge.servers.vault import Vault
+from bridge.sources.folder import Apart, Unit
+from bridge.sources.units import Units
+
+FIRST_LOOK = 2.0
+"""Most seconds that a cycle waits for missing answers. A first look at some hundred paths takes
+longer; meanwhile the bridge acts on what it knows."""
+
+NEWS_GAP = 1.0
+"""Seconds between two wakes of the loop for paths that are read for the first time."""
+
+STAND_IN = 0.25
+"""Seconds by which a request must be late before a second thread sends it; twice that for a third.
+"""
+
+LONGEST_HOLD_BACK = 5.0
+"""Most seconds for which a change is held back that may be one of many."""
+
+RETRY = 2.0
+"""Most seconds until a path is read again after its first error that may pass."""
+
+TRIGGER_RETRY = 10.0
+"""Most seconds between two reads of a trigger that cannot be read."""
+
+_SIGNAL_GAP = 0.05
+"""Seconds after which a wait checks whether to stop, since a signal handler cannot notify it."""
+
+
+class VaultWatcher:
+    """Keeps the latest answer for each configured path and role.
+
+    Within ``watching`` it reads them in threads of its own; otherwise ``catch_up`` reads them in
+    the caller's thread.
+
+    Args:
+        vault: The session of the cycle.
+        beside: Returns a session for another thread.
+        clock: Requests are planned on its boot clock; views have the time since the epoch.
+    """
+
+    def __init__(
+        self,
+        vault: Vault,
+        beside: Callable[[], Vault],
+        desired: Desired,
+        settings: Settings,
+        clock: Clock,
+    ) -> None:
+        self._vault = vault
+        self._beside = beside
+        # A session that the caller of ``Loop`` supplies need not report these.
+        self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
+        self._clock = clock
+        self._sources, self._listing = desired.sources, 0
+        self._threads = settings.vault.max_connections
+        self._settings, self._max_rps = settings, settings.vault.max_rps
+        self._lookups, self._lookups_asked = 0, False
+        self._recent, self._throttle = RecentChanges(), throttle.Throttle()
+        self._failing: set[Source] = set()
+        self._named: set[Source] = set()
+        self._triggered, self._has_changed = "", False
+        self._units, self._logins = Units(self._sources), 0
+        self._fresh_from, self._stale = 0.0, set[Source]()
+        units = self._units.at(clock.boot())
+        self._pace = pace = pace_of(Load.of(units), settings)
+        offset = random.random()  # noqa: S311 - no secret depends on it
+        self._schedule = VaultSchedule(units, pace.period, offset, pace.brisk)
+        self._answers = VaultAnswers(self._sources, _hold_back(pace.brisk))
+        lock = threading.Lock()
+        self._changed = threading.Condition(lock)
+        self._answered = threading.Condition(lock)
+        self._ring: Callable[[], object] = lambda: None
+        self._rung, self._told = 0.0, False
+        self._active = self._watched = False
+        self._patience = FIRST_LOOK
+        self._log = logger()
+
+    # --- what the cycle asks ---------------------------------------------------------------------
+
+    @property
+    def period(self) -> float:
+        """Seconds between two requests for one path, as far as ``max_rps`` and Vault allow."""
+        throttled = self._schedule.count * self._throttle.gap(self._clock.boot())
+        return max(self._schedule.period, throttled)
+
+    def lookup_period(self, requests: int) -> float:
+        """Make room for so many lease look-ups; return the seconds between two rounds of them."""
+        with self._changed:
+            if requests != self._lookups:
+                self._lookups = requests
+                self._lay_out(self._clock.boot())
+            return self._pace.lookups
+
+    def take_changed(self) -> bool:
+        """Return whether a path has changed since the previous call."""
+        with self._changed:
+            changed, self._has_changed = self._has_changed, False
+            return changed
+
+    def take_lookups_asked(self) -> bool:
+        """Return whether the trigger has named a role since the previous call."""
+        with self._changed:
+            asked, self._lookups_asked = self._lookups_asked, False
+            return asked
+
+    @property
+    def due(self) -> float | None:
+        """When the next request is due, on the boot clock; None while threads watch."""
+        with self._changed:
+            return None if self._watched else self._schedule.due()
+
+    def view(self) -> VaultView:
+        """Return what is known now."""
+        with self._changed:
+            ahead = self._clock.ahead
+            again = self._schedule.resumes + ahead if self._answers.down else None
+            view = self._answers.view(ahead, again)
+            return replace(view, triggered=self._triggered) if self._triggered else view
+
+    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+        """Return what is known, for a command beside this bridge; None while no threads watch.
+
+        If a look at everything fits into the patience, everything is read again, since the command
+        would have done the same. Otherwise the latest answers are returned.
+
+        Args:
+            patience: Most seconds to wait for answers.
+            again: Sources to read again in any case.
+        """
+        with self._changed:
+            if not (self._active and self._watched):
+                return None
+            began = self._clock.boot()
+            quick = self._schedule.count <= patience * self._max_rps * MOST_OF_RPS
+            known = set(self._sources)
+            self._fresh_from = began
+            # Another command may still be waiting for its own.
+            self._stale = known if quick else known.intersection((*again, *self._stale))
+            self._wait_for_stale(began + patience)
+            if self._answers.release(inf):
+                self._ring()
+        return self.view()
+
+    def _wait_for_stale(self, end: float) -> None:
+        self._schedule.want(self._stale, self._fresh_from)
+        self._changed.notify_all()
+        while self._stale and not self._answers.down:
+            left = end - self._clock.boot()
+            if left <= 0:
+                return
+            self._answered.wait(left)
+
+    def want(self, sources: Iterable[Source], seconds: float) -> None:
+        """Read these within so many seconds, and wake the loop with the answers."""
+        wanted = list(sources)
+        with self._changed:
+            self._answers.expect(wanted)
+            self._schedule.want(wanted, self._clock.boot() + seconds)
+            self._changed.notify_all()
+
+    def prefer(self, sources: Iterable[Source]) -> None:
+        """Read these first of what is due, since they are being rolled out."""
+        rolling = list(sources)
+        with self._changed:
+            self._schedule.prefer(rolling)
+            self._recent.extend(rolling, self._clock.boot())
+
+    def forget(self, sources: Iterable[Source]) -> None:
+        """Drop the answers for some paths, and read them at once."""
+        gone = list(sources)
+        with self._changed:
+            now = self._forget(gone)
+            self._answers.expect(gone)
+            self._schedule.want(gone, now)
+
+    def forget_all(self) -> None:
+        """Drop all answers, and read everything at once."""
+        with self._changed:
+            self._schedule.all_due(self._forget(self._sources))
+
+    def _forget(self, gone: Sequence[Source]) -> float:
+        """Treat the answers for these as missing; return the time on the boot clock."""
+        now = self._clock.boot()
+        self._answers.forget(gone, now)
+        self._patience, self._told, self._rung = FIRST_LOOK, False, now
+        self._changed.notify_all()
+        return now
+
+    def hurry(self, seconds: float) -> None:
+        """While Vault is unavailable, ask again within so many seconds, as before a lease ends."""
+        with self._changed:
+            self._schedule.hurry(self._clock.boot() + seconds)
+            self._changed.notify_all()
+
+    def pause(self) -> None:
+        """Send no requests until ``go_on``, since another bridge leads."""
+        with self._changed:
+            self._active = False
+
+    def go_on(self, stopping: Callable[[], bool]) -> None:
+        """Continue, and wait for missing answers: for ``FIRST_LOOK`` at most, and only once.
+
+        If no thread watches, read here everything that is due. Raises ``Cancelled``.
+        """
+        with self._changed:
+            if not self._active:
+                self._active = True
+                self._changed.notify_all()
+            if self._watched:
+                patience, self._patience = self._patience, 0.0
+                self._wait(patience, stopping)
+                return
+        self.catch_up()
+
+    def wait_for_all(self, seconds: float, stopping: Callable[[], bool]) -> None:
+        """Wait until the threads have read every path once, for so many seconds at most."""
+        with self._changed:
+            self._wait(seconds, stopping)
+
+    def _wait(self, seconds: float, stopping: Callable[[], bool]) -> None:
+        end = self._clock.boot() + seconds
+        while not self._answers.complete and not stopping():
+            left = end - self._clock.boot()
+            if left <= 0:
+                break
+            self._answered.wait(min(left, _SIGNAL_GAP))
+
+    def follow(self, sources: tuple[Source, ...]) -> bool:
+        """Change the watched sources; return whether answers for some of them are missing.
+
+        The answers for remaining sources are kept. New sources are read at once.
+        """
+        with self._changed:
+            extra = self._answers.listing
+            if (sources, extra) == (self._sources, self._listing):
+                return False
+            new = set(sources).difference(self._sources)
+            self._sources, self._listing = sources, extra
+            self._units.follow(sources)
+            self._answers.follow(sources)
+            self._answers.expect(new)
+            self._lay_out(self._clock.boot())
+            self._told = self._told and not new
+            self._changed.notify_all()
+            return bool(new)
+
+    # --- asking ----------------------------------------------------------------------------------
+
+    @contextlib.contextmanager
+    def watching(self, ring: Callable[[], object]) -> Generator[None]:
+        """Read in threads until the block ends.
+
+        Args:
+            ring: Wakes the loop; called from any of them.
+        """
+        over = threading.Event()
+        with self._changed:
+            self._ring, self._watched = ring, True
+            self._rung = self._clock.boot()
+        for number in range(self._threads):
+            late = number * STAND_IN
+            threading.Thread(target=self._watch, args=(over, late), daemon=True).start()
+        if path := self._settings.vault.trigger:
+            reader = trigger.TriggerReader(path, self._settings.vault.namespace)
+            threading.Thread(target=self._watch_trigger, args=(over, reader), daemon=True).start()
+        try:
+            yield
+        finally:
+            with self._changed:
+                over.set()
+                self._watched = False
+                self._changed.notify_all()
+
+    def catch_up(self) -> None:
+        """Read everything that is due now, in this thread. Raises ``Cancelled``."""
+        now = self._clock.boot()
+        while True:
+            with self._changed:
+                self._try_together(now)
+                unit = self._schedule.take(now)
+                if unit is None:
+                    self._answers.release(float("inf"))
+                    return
+            self._ask(self._vault, unit)
+
+    def _watch(self, over: threading.Event, late: float) -> None:
+        vault = self._beside()
+        while unit := self._next(over, late):
+            try:
+                self._ask(vault, unit)
+            except Cancelled:
+                return
+            except Exception as error:  # noqa: BLE001 - it goes on watching whatever happens
+                self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
+                over.wait(NEWS_GAP)
+        vault.disconnect()
+
+    def _next(self, over: threading.Event, late: float) -> Unit | None:
+        """Wait for the next unit that is due; return None at the end.
+
+        Args:
+            late: Seconds during which the request is left to other threads. One thread is enough
+                while Vault answers quickly, and each further one that wakes costs as much as half a
+                request.
+        """
+        with self._changed:
+            while not over.is_set():
+                now = self._clock.boot()
+                if self._answers.release(now):
+                    self._ring()
+                self._try_together(now)
+                self._heed_quota(now)
+                due = self._schedule.due() + late if self._active else threading.TIMEOUT_MAX
+                if due <= now and (unit := self._schedule.take(now)):
+                    self._throttle.sent(now)
+                    if gap := self._throttle.gap(now):
+                        self._schedule.rest(now + gap)
+                    return unit
+                due = min(due, self._answers.release_at)
+                self._changed.wait(min(due - now, threading.TIMEOUT_MAX))
+        return None
+
+    def _heed_quota(self, now: float) -> None:
+        """Slow down if any request of this bridge was answered with 429."""
+        if self._throttle.refused(self._rate_limited(), now):
+            self._schedule.rest(now + throttle.PAUSE)
+            message = f"each path is read every {self.period:.0f}s for now"
+            self._log.warning(Event.VAULT_THROTTLED, message=message)
+
+    def _watch_trigger(self, over: threading.Event, reader: trigger.TriggerReader) -> None:
+        vault, pause, reported = self._beside(), 0.0, ""
+        while not over.wait(pause):
+            with self._changed:
+                self._changed.wait_for(lambda: self._active or over.is_set())
+            if over.is_set():
+                break
+            pause = min(max(2 * pause, trigger.PERIOD), TRIGGER_RETRY)
+            try:
+                if writes := reader.poll(vault):
+                    self._fire(writes)
+            except Cancelled:
+                break
+            except VaultError as error:
+                if isinstance(error, VaultUnreachable):
+                    pause = max(pause, error.retry_after)
+                if str(error) != reported and not self._answers.down:
+                    reported = str(error)
+                    self._log.warning(Event.TRIGGER_UNREADABLE, message=reported)
+            except Exception as error:  # noqa: BLE001 - it goes on watching whatever happens
+                self._log.error(Event.VAULT_WATCH_FAILED, error=where(error))
+            else:
+                pause, reported = max(trigger.PERIOD, self._throttle.gap(self._clock.boot())), ""
+        vault.disconnect()
+
+    def _fire(self, writes: trigger.Writes) -> None:
+        """Read at once what the trigger asks for, the paths that it names first."""
+        named = trigger.named(writes.names, self._sources)
+        with self._changed:
+            now = self._clock.boot()
+            asked = self._sources if writes.everything else named
+            self._schedule.want(asked, now, first=False)
+            self._schedule.want(named, 0.0)  # the oldest of what is wanted goes first
+            self._schedule.hurry(now)
+            self._named.update(named)
+            self._lookups_asked |= any(source.leased for source in asked)
+            self._triggered = writes.created
+            self._changed.notify_all()
+        self._log.info(
+            Event.TRIGGERED, message=f"reading {len(asked)} of {len(self._sources)} paths"
+        )
+        self._ring()
+
+    def _ask(self, vault: Vault, unit: Unit) -> None:
+        """Read one unit. After an error, it is read again in the next period."""
+        started = self._clock.boot()
+        try:
+            seen = look_at(vault, unit, patient=self._answers.patient)
+            if isinstance(seen, Apart):
+                self._fall_apart(unit, seen, started)
+                return
+            up = is_up_after(vault, seen)
+        except BaseException:
+            with self._changed:
+                self._schedule.answered(unit, started)
+            raise
+        with self._changed:
+            now = self._clock.boot()
+            news = self._note(unit, seen, started, up=up)
+            awaited = bool(self._stale)
+            if started >= self._fresh_from:
+                self._stale.difference_update(unit)
+            if self._answers.down:
+                self._schedule.failed(unit, now, self._answers.retry_after)
+            else:
+                self._schedule.answered(unit, started, self._pause_after(seen))
+                if self._answers.retry_after:
+                    self._schedule.rest(now + self._answers.retry_after)
+                outdated = [s for s in unit if self._answers.is_outdated(s, started)]
+                self._schedule.want(outdated, now)
+                self._read_sooner(unit, seen, started)
+            wakes = news or self._tells_first(now)
+            if self._answers.complete or awaited:
+                self._answered.notify_all()
+        if wakes:
+            self._ring()
+
+    def _note(self, unit: Unit, seen: Seen, started: float, *, up: bool) -> bool:
+        """Store an answer; return whether there is news."""
+        now, auto = self._clock.boot(), self._settings.poll_interval is None
+        changed = [s for s in self._answers.changed(seen) if not isinstance(seen[s], PathList)]
+        held_back = self._answers.held_back if changed else 0
+        news = self._answers.note(seen, started, now, up=up)
+        self._has_changed |= news and bool(changed)
+        if changed and auto:
+            self._recent.add(changed, now)
+            if held_back <= 1 < self._answers.held_back:
+                # A restore or a new policy? See all of it before the hold-back is over.
+                self._schedule.want(self._sources, now, first=False)
+                self._changed.notify_all()
+        if not self._named.isdisjoint(unit):
+            self._named.difference_update(unit)
+            news |= self._answers.release(inf)
+        return news
+
+    def _read_sooner(self, unit: Unit, seen: Seen, started: float) -> None:
+        """Bring a unit's next read forward if it has just failed or changed, or is urgent."""
+        first = unit.sources[0]
+        if any(map(is_away, seen.values())):
+            period = None if first in self._failing else RETRY
+            self._failing.add(first)
+        else:
+            self._failing.discard(first)
+            urgent = first.is_renewed_by_vault
+            period = self._pace.urgent if urgent else self._recent.period(unit, started)
+        if period is not None and period < self._pace.period:
+            self._schedule.want(unit, started + period, first=False)
+            self._changed.notify_all()
+
+    def _pause_after(self, seen: Seen) -> float:
+        """Return the seconds until a unit may be read again, depending on its requests."""
+        if not any(isinstance(found, PathList) for found in seen.values()):
+            return 0.0
+        count, period = self._schedule.count, self._schedule.period
+        return list_pause(self._answers.listing, count, period, self._max_rps)
+
+    def _fall_apart(self, unit: Unit, why: Apart, started: float) -> None:
+        """Read at once, one by one, the sources that cannot be read together."""
+        with self._changed:
+            now = self._clock.boot()
+            self._logins = self._vault.logins
+            self._units.learn(unit, why, now)
+            self._schedule.answered(unit, started)
+            self._lay_out(now)
+            self._schedule.want(unit, 0.0)
+            self._changed.notify_all()
+
+    def _try_together(self, now: float) -> None:
+        """Read folders as a whole again when it is time, or after a fresh login."""
+        if self._units.changes == inf:
+            return
+        if self._vault.logins != self._logins:
+            self._logins = self._vault.logins
+            self._units.relearn()
+        elif now < self._units.changes:
+            return
+        self._lay_out(now)
+
+    def _lay_out(self, now: float) -> None:
+        units = self._units.at(now)
+        load = Load.of(units, lists=self._listing, lookups=self._lookups)
+        self._pace = pace = pace_of(load, self._settings)
+        self._schedule.lay_out(units, pace.period, pace.brisk)
+        self._answers.hold_back = _hold_back(pace.brisk)
+
+    def _tells_first(self, now: float) -> bool:
+        """Return whether to wake the loop for a path that was read for the first time."""
+        complete = self._answers.complete
+        if self._told or not (complete or now - self._rung >= NEWS_GAP):
+            return False
+        self._told, self._rung = complete, now
+        return True
+
+
+def _hold_back(period: float) -> float:
+    """Return the seconds in which all other paths are read too."""
+    return min(period * 1.25, LONGEST_HOLD_BACK)

@@ -1,0 +1,125 @@
+"""Verifies services beside the cycle. Each cycle names the services, and gets the known results.
+
+Nothing waits for a verification, and one that is no longer needed is abandoned. Each cycle begins
+the attempts that are due, each in a thread of its own. The end of an attempt wakes the loop.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from bridge.model.configuration.probe import OPEN, Verification, Verified
+from bridge.runtime.clock import boot_clock
+from bridge.servers.attempt import Attempt
+
+MOST = 8
+"""Most attempts at the same time."""
+
+LEEWAY = 5.0
+"""Seconds after its timeout at which an attempt counts as failed, even if it still runs."""
+
+
+@dataclass(slots=True)
+class _Course:
+    """The progress of one verification.
+
+    Attributes:
+        due: When the next attempt may begin, on the boot clock.
+        failures: Failed attempts in a row.
+    """
+
+    due: float = 0.0
+    failures: int = 0
+    attempt: Attempt | None = None
+    ends: float = 0.0
+    found: Verified = OPEN
+
+
+def _due(known: tuple[Verification, _Course]) -> float:
+    return known[1].due
+
+
+class Verifier:
+    """Runs verifications, a few at a time.
+
+    Args:
+        clock: Monotonic seconds.
+    """
+
+    def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
+        self._clock = clock
+        self._ring: Callable[[], object] = lambda: None
+        self._courses: dict[Verification, _Course] = {}
+        self._lock = threading.RLock()
+
+    @contextmanager
+    def watching(self, ring: Callable[[], object]) -> Iterator[None]:
+        """Call ``ring`` at each result, until the block ends; then abandon running attempts."""
+        self._ring = ring
+        try:
+            yield
+        finally:
+            self.want(())
+
+    def found(self) -> Mapping[Verification, Verified]:
+        """Return the known results of the requested verifications."""
+        with self._lock:
+            return {wanted: course.found for wanted, course in self._courses.items()}
+
+    def want(self, wanted: Iterable[Verification]) -> None:
+        """Begin the attempts that are due, and abandon those that are not requested any more.
+
+        A service that passed is not verified again. One that failed is, since it may recover. The
+        attempt that has waited longest begins first, so services that never pass do not delay
+        others.
+        """
+        kept = dict.fromkeys(wanted)
+        with self._lock:
+            for left in [known for known in self._courses if known not in kept]:
+                attempt = self._courses.pop(left).attempt
+                if attempt:
+                    attempt.give_up()
+            for verification in kept:
+                self._courses.setdefault(verification, _Course())
+            for verification, course in sorted(self._courses.items(), key=_due):
+                self._go_on(verification, course)
+
+    def _go_on(self, verification: Verification, course: _Course) -> None:
+        now = self._clock()
+        if course.attempt and now >= course.ends:
+            course.attempt.give_up()
+            self._end(verification, course.attempt, "it timed out")
+        running = sum(other.attempt is not None for other in self._courses.values())
+        if course.attempt or course.found.passed or now < course.due or running >= MOST:
+            return
+        probe = verification.probe
+        course.attempt = attempt = Attempt(probe, verification.service)
+        course.due, course.ends = now + probe.interval, now + probe.timeout + LEEWAY
+        name, arguments = f"verify {verification.service}", (verification, attempt)
+        threading.Thread(target=self._try, args=arguments, name=name, daemon=True).start()
+
+    def _try(self, verification: Verification, attempt: Attempt) -> None:
+        try:
+            failure = attempt.run()
+        except Exception as error:  # noqa: BLE001 - whatever it is, the service is not verified
+            failure = f"the try failed ({type(error).__name__})"
+        self._end(verification, attempt, failure)
+
+    def _end(self, verification: Verification, attempt: Attempt, failure: str) -> None:
+        with self._lock:
+            course = self._courses.get(verification)
+            if course is None or course.attempt is not attempt:
+                return  # nobody wants to know any more
+            course.attempt = None
+            retries = verification.probe.retries
+            course.failures = course.failures + 1 if failure else 0
+            if not failure:
+                course.found = Verified(True)
+            elif course.failures >= retries:
+                course.found = Verified(False, f"{failure}, {retries} times in a row")
+            elif course.found.passed is None:
+                course.found = Verified(None, failure)
+        self._ring()

@@ -1,0 +1,244 @@
+"""Compares hand-made Docker secrets with the versions in Vault.
+
+The engine shows a Docker secret's value only to tasks. The bridge does not need it: the engine
+reports whether a given value equals the stored one, see ``Swarm.holds``. Each version is read from
+Vault once, and nothing is written.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from bridge.decide.trees import grow
+from bridge.decide.versions.adoption import in_the_way, made_for, never_adopted
+from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.content.payload import Concealed, render
+from bridge.model.cycle.world import World
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.adopted import Adopted
+from bridge.model.versions.identity import Identity
+from bridge.model.versions.names import names_by_hand
+from bridge.model.versions.source import Source
+from bridge.observe.vault.read import look_at_vault
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
+from bridge.sources.units import Units
+
+
+class CannotAdopt(BridgeError):
+    """The hand-made Docker secrets cannot be adopted, or adopting them would roll services."""
+
+    exit_code = Exit.HELD
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Compared:
+    """A hand-made Docker secret, and the version in Vault with the same content.
+
+    Attributes:
+        equal: None if no version has the same content, or another one is adopted as that.
+        same: Another one with the same content, which is adopted as a version; None if none is.
+        current: Whether that is Vault's current version.
+        services: Names of the services that refer to it, sorted.
+    """
+
+    docker: DockerSecret
+    equal: Identity | None
+    current: bool
+    services: tuple[str, ...]
+    same: DockerSecret | None = None
+
+    @property
+    def adopted(self) -> Adopted:
+        """What the bridge is told of it."""
+        same = self.same.id if self.same else ""
+        if self.equal is None:
+            return Adopted(self.docker.id, same=same)
+        return Adopted(self.docker.id, self.equal.version, self.equal.created, same)
+
+
+def secrets_of(
+    desired: Desired, names: Collection[str], vault: Vault, view: SwarmView, now: float
+) -> dict[str, DesiredSecret]:
+    """Return the secrets that may have hand-made versions, by name.
+
+    These are the secrets that the configuration lists, and of its trees those in ``names``.
+
+    Args:
+        names: The names to look for; if empty, all names of hand-made Docker secrets.
+    """
+    known = {secret.name: secret for secret in desired.secrets}
+    if not desired.trees:
+        return known
+    lists = look_at_vault(vault, Units([tree.place for tree in desired.trees]), now)
+    by_hand = (s for s in view.secrets if view.may_be_adopted(s.id, desired.instance))
+    wanted = set(names) or {name for s in by_hand for name in names_by_hand(s.name)}
+    grown = grow(desired, World(lists, view), wanted)
+    return known | {secret.name: secret for secret in grown.secrets}
+
+
+def compare(
+    secret: DesiredSecret,
+    instance: str,
+    servers: tuple[Vault, Swarm],
+    view: SwarmView,
+    now: float,
+    *,
+    patterns: Collection[str] = (),
+    owners: Mapping[str, str] | None = None,
+) -> tuple[Compared, ...]:
+    """Return the hand-made Docker secrets of a secret, newest first; empty if there are none.
+
+    Args:
+        patterns: Patterns of further names, besides ``NAME``, ``NAME_vN`` and ``adopt_names``.
+        owners: The secret that the configuration gives a Docker secret to, by its name. With an
+            entry ``db_v2``, the Docker secret of that name is no version of ``db``.
+
+    Raises:
+        CannotAdopt: They cannot be adopted, or none of them has Vault's current version, so that
+            adopting them would roll services.
+        VaultError, SwarmError: A server gives no usable answer.
+    """
+    named = made_for(instance, secret.name, (*patterns, *secret.adopt_names), view)
+    made = [each for each in named if (owners or {}).get(each.name, secret.name) == secret.name]
+    if not made:
+        return ()
+    refused = never_adopted(secret) or in_the_way(
+        instance, secret.name, (each.id for each in made), view
+    )
+    if refused:
+        raise CannotAdopt(refused)
+    current, versions = _versions(servers[0], secret.source, now)
+    mirrored = {
+        mirror.identity: view.secret_by_id[mirror.id]
+        for mirror in view.mirrors_of(instance, secret.name)
+    }
+    # Of several equal ones, that is the version which most services have.
+    order = sorted(made, key=lambda each: -len(view.services_by_secret.get(each.id, ())))
+    equals, same = _matched(secret, order, (current, versions), servers, mirrored)
+    return tuple(
+        Compared(
+            docker=each,
+            equal=equals.get(each.id),
+            current=equals.get(each.id) == current,
+            services=tuple(sorted(s.name for s in view.services_by_secret.get(each.id, ()))),
+            same=same.get(each.id),
+        )
+        for each in made
+    )
+
+
+def _matched(
+    secret: DesiredSecret,
+    made: Iterable[DockerSecret],
+    versions: tuple[Identity, Iterable[Identity]],
+    servers: tuple[Vault, Swarm],
+    mirrored: Mapping[Identity, DockerSecret],
+) -> tuple[dict[str, Identity], dict[str, DockerSecret]]:
+    """Return which version each Docker secret becomes, and which other one it is a copy of, by id.
+
+    Args:
+        versions: Vault's current version, and all that can be read, newest first.
+        mirrored: The Docker secrets of the versions that have one already.
+
+    Raises:
+        CannotAdopt: None of them has Vault's current version.
+    """
+    (vault, swarm), (current, readable), left = servers, versions, list(made)
+    equals: dict[str, Identity] = {}
+    same: dict[str, DockerSecret] = {}
+    for identity in readable:
+        known = mirrored.get(identity)
+        data = _read(vault, secret, identity, needed=identity == current and not known)
+        if data is None:
+            continue
+        found = known or _holder(swarm, secret, left, data)
+        if found is None:
+            if identity == current:
+                raise _other_content(swarm, secret, left, current, data)
+            continue
+        if not known:
+            equals[found.id] = identity
+            left.remove(found)
+        others = (each for each in left if each.id not in same)
+        same |= {each.id: found for each in others if _holds(swarm, each, data)}
+    return equals, same
+
+
+def _versions(vault: Vault, source: Source, now: float) -> tuple[Identity, tuple[Identity, ...]]:
+    """Return Vault's current version, and all that can be read, newest first."""
+    document = kind_of(source).look(vault, source, patient=True)
+    _, current = source.current(document, now)
+    if isinstance(current, Identity):
+        return current, source.versions(document, now)
+    raise CannotAdopt(
+        current[1] if current else f"{source} has no version",
+        hint="write the value that services use now to it",
+    )
+
+
+def _read(
+    vault: Vault, secret: DesiredSecret, identity: Identity, *, needed: bool
+) -> Concealed | None:
+    """Return what a version becomes; None for one that does not fit, or is gone meanwhile.
+
+    Args:
+        needed: Whether that is an error.
+    """
+    try:
+        fields = kind_of(identity.source).read_version(vault, identity)
+        return None if fields is None else render(fields, secret.content)
+    except VaultRefused:
+        if needed:
+            raise
+    except ContentRefused as error:
+        if needed:
+            message = f"version {identity.version} of {identity.source}: {error.message}"
+            raise CannotAdopt(message) from None
+    return None
+
+
+def _holder(
+    swarm: Swarm, secret: DesiredSecret, made: Sequence[DockerSecret], data: Concealed
+) -> DockerSecret | None:
+    """Return the first Docker secret that holds a value, and of which tasks get the same file."""
+    driver = secret.content.template_driver
+    same = (each for each in made if each.template_driver == driver)
+    return next((each for each in same if _holds(swarm, each, data)), None)
+
+
+def _holds(swarm: Swarm, docker: DockerSecret, data: Concealed) -> bool:
+    return swarm.holds(docker.id, docker.name, data)
+
+
+def _other_content(
+    swarm: Swarm,
+    secret: DesiredSecret,
+    made: Sequence[DockerSecret],
+    current: Identity,
+    data: Concealed,
+) -> CannotAdopt:
+    """Return the error that services would be rolled, with what differs where it is a newline."""
+    what, value = f"version {current.version} of {current.source}", data.reveal()
+    bare = value.rstrip(b"\n")
+    for other, words, key in (
+        (bare, "without the newline at its end", "strip"),
+        (value + b"\n", "with a newline at its end", "add"),
+    ):
+        found = (
+            _holder(swarm, secret, made, Concealed(other)) if other not in (b"", value) else None
+        )
+        if found:
+            return CannotAdopt(
+                f"{found.name} is {what} {words}",
+                hint=f"`trailing_newline: {key}` makes them equal",
+            )
+    names = ", ".join(each.name for each in made)
+    return CannotAdopt(
+        f"{what} is none of {names}, so services would be rolled to it",
+        hint="write the value that services use now to Vault, and repeat this",
+    )

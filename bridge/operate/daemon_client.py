@@ -1,0 +1,180 @@
+"""Plans with what a running bridge on this machine knows about Vault.
+
+That bridge watches Vault anyway, so a command need neither log in nor ask for each path again. Its
+view is used if it reads from the same Vault; the rest of the two configurations may differ. The
+command itself asks Vault for paths that the bridge does not watch, such as those of a new entry.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from bridge import __version__
+from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.cycle import decide
+from bridge.decide.remember import remember
+from bridge.decide.resolve import resolve
+from bridge.health.endpoint import ask_view
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.snapshot import Told, read_memory, read_view, write_memory, write_view
+from bridge.model.cycle.world import World
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.labels import read_source, source_label
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.vault.cache import is_away
+from bridge.observe.vault.schedule import LONGEST_PERIOD, watch_period
+from bridge.servers.swarm import Swarm
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.loop.controller import Loop
+    from bridge.model.configuration.settings import VaultSettings
+    from bridge.model.swarm.view import SwarmView
+    from bridge.model.versions.source import Source
+
+PATIENCE = 2.0
+"""Seconds of requests to Vault that a command makes without an option that asks for it."""
+
+
+def tell(loop: Loop, settings: VaultSettings, again: Sequence[str]) -> dict[str, Any] | None:
+    """Return what a running bridge knows about Vault, for ``ask_view``; None if nothing yet.
+
+    Args:
+        again: Labels of the sources to read again first.
+    """
+    view = loop.told(PATIENCE, [read_source(label) for label in again])
+    if view is None:
+        return None
+    return {**_place(settings), "view": write_view(view), "memory": write_memory(loop.memory)}
+
+
+Ask = Callable[[Sequence["Source"]], VaultView]
+"""Asks Vault for some paths."""
+
+
+def plan_beside(
+    configuration: Configuration, ask: Ask, *, fresh: bool = False
+) -> tuple[World, Plan, Told] | None:
+    """Plan with what the bridge that runs here knows about Vault.
+
+    Args:
+        ask: Asks Vault for what that bridge does not watch.
+        fresh: Take longer than ``PATIENCE`` if needed, see ``_refreshed``.
+
+    Returns:
+        None if no bridge that watches this Vault runs here, or if its view cannot be used.
+
+    Raises:
+        SwarmError: The swarm gives no usable answer.
+    """
+    desired, began = configuration.desired, time.time()
+    told = _look(configuration, ask)
+    if told and fresh:
+        told = _refreshed(told, configuration, ask, began)
+    if told is None:
+        return None
+    memory = told.memory
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        view = look_at_swarm(swarm, desired.instance, time.time())
+        seen = _of_all(told, configuration, view, ask)
+        if seen is None:
+            return None
+        world = World(seen.view, view)
+        asked = resolve(desired, world)
+        planned = decide(asked, world, memory, time.time())
+        if planned.doubtful:
+            # As a cycle does: what seems to be gone is looked at twice.
+            memory = remember(asked, memory, world, (), time.time())
+            time.sleep(SECOND_LOOK)
+            doubtful = [s.source for s in asked.desired.secrets if s.name in planned.doubtful]
+            view = look_at_swarm(swarm, desired.instance, time.time())
+            told = _look(configuration, ask, doubtful)
+            seen = (_of_all(told, configuration, view, ask) if told else None) or seen
+            world = World(seen.view, view)
+            planned = decide(desired, world, memory, time.time())
+    return world, planned, seen
+
+
+def _refreshed(told: Told, configuration: Configuration, ask: Ask, began: float) -> Told | None:
+    """Have the bridge read all paths again whose answers are older than this command.
+
+    That makes up for the long period of ``poll.interval: auto``, and takes 15 s at most. Where the
+    user or ``max_rps`` sets the period, the view keeps its age, which the command shows.
+    """
+    settings, count = configuration.settings, len(told.view.paths)
+    large = watch_period(None, count, settings.vault.max_rps) >= LONGEST_PERIOD
+    if large or settings.poll_interval is not None:
+        return told
+    found: Told | None = told
+    while found and time.time() < began + LONGEST_PERIOD / 2:
+        view = found.view
+        stale = [
+            s for s, seen in view.paths.items() if view.asked_at(s) < began and not is_away(seen)
+        ]
+        if not stale:
+            break
+        found = _look(configuration, ask, stale)
+    return found
+
+
+def _look(configuration: Configuration, ask: Ask, again: Sequence[Source] = ()) -> Told | None:
+    """Ask the bridge that runs here, and Vault for the rest; None if the answer cannot be used.
+
+    Args:
+        again: Sources that the bridge must read again, even if it would not read all of them.
+    """
+    settings, sources = configuration.settings.vault, configuration.desired.sources
+    told = ask_view(configuration.desired.instance, [source_label(source) for source in again])
+    if not isinstance(told, dict) or any(
+        told.get(key) != value for key, value in _place(settings).items()
+    ):
+        return None
+    try:
+        view = read_view(told["view"])
+        memory = read_memory(told["memory"])
+    except (AttributeError, KeyError, ValueError, TypeError):
+        return None
+    if not any(source in view.paths for source in sources):
+        return None
+    return _completed(Told(view, memory=memory), sources, settings, ask)
+
+
+def _of_all(told: Told, configuration: Configuration, swarm: SwarmView, ask: Ask) -> Told | None:
+    """Return the part of the view that the configuration needs, including needed paths of trees."""
+    desired, settings = configuration.desired, configuration.settings.vault
+    sources = resolve(desired, World(told.view, swarm)).desired.sources
+    found = _completed(told, sources, settings, ask)
+    return found and replace(found, view=_only(found.view, sources))
+
+
+def _completed(
+    told: Told, sources: Sequence[Source], settings: VaultSettings, ask: Ask
+) -> Told | None:
+    """Return the view with the missing sources added; None if too many are missing."""
+    view = told.view
+    lacking = [source for source in sources if source not in view.paths]
+    if len(lacking) > PATIENCE * settings.max_rps:
+        return None
+    if lacking:
+        own = ask(lacking)
+        view = replace(view, paths={**view.paths, **own.paths}, asked={**view.asked, **own.asked})
+    return replace(told, view=view, asked=told.asked + len(lacking))
+
+
+def _place(settings: VaultSettings) -> dict[str, str]:
+    """Return what must be equal for the view to be usable."""
+    namespace = settings.namespace
+    return {"version": __version__, "address": settings.address, "namespace": namespace}
+
+
+def _only(view: VaultView, sources: Sequence[Source]) -> VaultView:
+    """Return the part of a view that covers these sources."""
+    return replace(
+        view,
+        paths={source: view.paths[source] for source in sources},
+        asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
+    )

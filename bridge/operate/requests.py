@@ -1,0 +1,418 @@
+"""Writes the wishes of operators into the swarm, for the running bridge to carry out.
+
+This needs only Docker. What the swarm shows to be impossible is refused at once. The running bridge
+decides the rest, and ``follow_wish`` waits for its answer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from bridge import encode
+from bridge.decide.inferred import without_vault
+from bridge.decide.versions.cautions import cautions, way_back, what_is_retried
+from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.former import former_of, instead_of_former
+from bridge.decide.versions.lifted import lifted
+from bridge.decide.versions.pending import joined
+from bridge.decide.versions.resuming import resumption
+from bridge.errors import BridgeError, Exit
+from bridge.leader.lease import holder_of
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.leadership import Holder
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import (
+    APPROVED,
+    WISH,
+    Approval,
+    Do,
+    OperatorRequest,
+    Pause,
+    pause_label,
+    pause_of,
+    resumed_label,
+    way_to_resume,
+)
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.state_size import MAX_REASON, shortened
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.suggestions import nearest
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.adopted import Adopted
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.runtime.clock import Clock
+from bridge.servers.state_config import write_state
+from bridge.servers.swarm import Swarm
+
+BY_SYNC = "`vault-bridge sync` carries it out"
+
+_MAX_ACCOUNT = 256
+
+RECORDED = 7 * 86400.0
+"""Seconds after which a bridge with evidence has surely recorded who ended a pause."""
+
+
+class NoSuchSecret(BridgeError):
+    """The name is neither in the configuration nor among the mirrored secrets."""
+
+    exit_code = Exit.USAGE
+
+
+class WishRefused(BridgeError):
+    """An operator asked for something that cannot be done."""
+
+    exit_code = Exit.HELD
+
+
+class ReasonTooLong(BridgeError):
+    """The reason of a request exceeds ``MAX_REASON``."""
+
+    exit_code = Exit.USAGE
+
+
+class Operator:
+    """Writes wishes.
+
+    Args:
+        by: The account of the operator, for the evidence.
+        clock: Seconds since the epoch, from a clock that nobody sets while it runs.
+    """
+
+    def __init__(
+        self,
+        swarm: Swarm,
+        desired: Desired,
+        *,
+        by: str = "",
+        clock: Callable[[], float] | None = None,
+    ) -> None:
+        self._swarm = swarm
+        self._desired = desired
+        self._by = shortened(by, _MAX_ACCOUNT)
+        self._clock = clock or Clock()
+
+    def pause(self, name: str, why: str) -> str:
+        """Hold the rolls of a secret, or of all secrets if no name is given.
+
+        A pause keeps its time and reason where it is repeated without a reason. A reason that is
+        too long is cut, not refused: an incident must not wait for a second attempt.
+        """
+        view = self._look()
+        if name:
+            self._known(view, name)
+        ending = f"vault-bridge resume {name}".rstrip()
+        before = view.pauses.get(name)
+        if before and before.at and not why:
+            paused = encode.line(before.text)
+            return f"{name or 'Everything'} is already {paused}; `{ending}` lifts the pause."
+        pause = Pause(timestamp(self._clock()), _reason(shortened(why, MAX_REASON)), self._by)
+        self._write({pause_label(name): pause.write()}, [resumed_label(name)])
+        cut = f" The reason was cut to {MAX_REASON:,} characters." if len(why) > MAX_REASON else ""
+        return f"The rolls of {name or 'all secrets'} are held until `{ending}`.{cut}"
+
+    def resume(self, name: str, why: str) -> str:
+        """End a pause, or where there is none a rollback; without a name, for all secrets."""
+        view = self._look()
+        names = [name] if name else [secret.name for secret in self._secrets(view)]
+        if not names:  # the rest of the configuration cannot be read
+            names = sorted({m.secret for m in view.mirrors if m.instance == self._desired.instance})
+        if name and name not in view.pauses and (pause := view.pauses.get("")):
+            raise WishRefused(
+                f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
+                hint="`vault-bridge resume` resumes all",
+            )
+        wish = self._wish(Do.RESUME, why)
+        found = resumption(name, wish, {n: self._known(view, n) for n in names}, view)
+        ended = Pause(wish.at, wish.why, self._by).write()
+        put = {resumed_label(n): ended for n in found.pauses}
+        put |= {f"{WISH}{n}": joined(wish, view.wishes.get(n)).write() for n in found.released}
+        self._write(put, [*map(pause_label, found.pauses), *self._recorded(view)])
+        return self._told(*found.said) if found.released else "\n".join(found.said)
+
+    def _recorded(self, view: SwarmView) -> list[str]:
+        """Return the labels that name who ended pauses long ago."""
+        since = self._clock() - RECORDED
+        return [resumed_label(name) for name, by in view.resumed.items() if moment(by.at) < since]
+
+    def adopt(self, found: Mapping[str, Iterable[Adopted]], why: str) -> str:
+        """Adopt hand-made Docker secrets, by the name of the secret that they are versions of.
+
+        The running bridge need not know these names yet.
+        """
+        now = timestamp(self._clock())
+        wishes = {
+            name: OperatorRequest(
+                do=Do.ADOPT, at=now, why=_reason(why), by=self._by, adopts=tuple(adopts)
+            )
+            for name, adopts in found.items()
+        }
+        self._write({f"{WISH}{name}": wish.write() for name, wish in wishes.items()})
+        said = f"Hand-made secrets of {', '.join(found)} will be adopted. No service is rolled."
+        return self._told(said)
+
+    def rollback(self, name: str, to: int | str | None, why: str) -> str:
+        """Roll services back to a version, and keep them there.
+
+        Args:
+            to: Number of the version, or name of its Docker secret; by default the latest earlier
+                version on which no service has failed.
+
+        Raises:
+            WishRefused: There is no such version in the swarm.
+        """
+        view = self._look()
+        own, secret = self._known(view, name), ""
+        if isinstance(to, str):
+            secret, to = to, _number_of(to, name, own)
+        if to is None:
+            former = _former(name, own, view.wishes.get(name))
+            to, secret = former.identity.version, former.docker_name
+        elif all(mirror.identity.version != to for mirror in own):
+            there = ", ".join(f"v{mirror.identity.version}" for mirror in own) or "none"
+            raise WishRefused(f"version {to} of {name} is not mirrored; there are: {there}")
+        if any(m.identity.version == to and m.leased and m.leased.over for m in own):
+            raise WishRefused(
+                f"{Reason.CREDENTIAL_ENDED}:"
+                f" the credential of generation {to} of {name} is no longer valid",
+                hint=f"`vault-bridge rotate {name}` makes a new credential",
+            )
+        wish = self._wish(Do.ROLLBACK, why, to=to, secret=secret)
+        return self._give(name, wish, own, view, way_back(name, wish, own, view))
+
+    def retry(self, name: str, why: str) -> str:
+        """Try versions again that were set aside after a failure, and retry blocked rolls at once.
+
+        Services that somebody moved away from their version are moved back.
+
+        Raises:
+            WishRefused: No version is set aside, no roll is blocked, and no service was moved away.
+        """
+        view = self._look()
+        own = self._known(view, name)
+        said = what_is_retried(name, own, view)
+        if not said:
+            rolled_back = any(lifted(mirror, Do.RESUME) for mirror in own)
+            raise WishRefused(
+                f"no version of {name} is set aside for having failed",
+                hint=f"`vault-bridge resume {name}` undoes the rollback" if rolled_back else "",
+            )
+        return self._give(name, self._wish(Do.RETRY, why), own, view, said)
+
+    def rotate(self, name: str, why: str, *, at_once: bool, first: bool) -> str:
+        """Request a new generation of a leased credential.
+
+        Args:
+            at_once: End the former one without grace.
+            first: End it before services are rolled, since a leak is worse than an outage.
+
+        Raises:
+            WishRefused: It is not a leased credential, or services could not follow.
+        """
+        view = self._look()
+        own = self._known(view, name)
+        secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
+        if secret and secret.content.lease:
+            raise WishRefused(
+                f"the bridge does not make the credentials of {name}",
+                hint=f"run the pipeline that writes them to {secret.source}",
+            )
+        if secret is None or not secret.leased:
+            raise WishRefused(
+                f"{name} is not a leased credential",
+                hint="write a new version to its path in Vault: that is its rotation",
+            )
+        pause = pause_of(view.pauses, name)
+        if first and pause:
+            paused = encode.line(pause.text)
+            message = f"{name} is {paused}: nothing would replace the revoked credential"
+            raise WishRefused(message, hint=f"run `{way_to_resume(name, view.pauses)}` first")
+        newest = own[0].identity.version if own else 0
+        wish = self._wish(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
+        former = "; the current credentials are revoked first" if first and newest else ""
+        said = f"A new generation of {name} will be created{former}."
+        opening = opening_of(self._desired.rollout.windows, self._clock())
+        if opening is not None and not first:
+            said += (
+                f" It waits for a window until {timestamp(opening)} (rollout.windows),"
+                " or until the credential in use expires; `--revoke-first` does not wait."
+            )
+        return self._give(name, wish, own, view, said)
+
+    def resync(self, name: str, why: str) -> str:
+        """Request that the current version is created again, as the configuration is now.
+
+        Raises:
+            WishRefused: It is a leased credential, or no longer in the configuration.
+        """
+        view = self._look()
+        own = self._known(view, name)
+        secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
+        if secret is None:
+            raise WishRefused(f"{name} is not in the configuration")
+        never = cannot_resync(secret)
+        if never:
+            raise WishRefused(never)
+        if own and not own[0].asides and own[0].shape == secret.content.shape:
+            return f"{own[0].docker_name} has the configured content already: nothing changes."
+        said = f"The current version of {name} will be recreated with the present configuration."
+        wish = self._wish(Do.RESYNC, why, shape=secret.content.shape)
+        return self._give(name, wish, own, view, said)
+
+    def approve(self, name: str, why: str, *, all_waves: bool = False) -> str:
+        """Let the newest version roll although it touches more services than ``limits`` allow.
+
+        Without a name, those of all secrets.
+
+        Args:
+            all_waves: Also let no service wait for earlier waves.
+
+        Raises:
+            WishRefused: Nothing waits for an approval.
+        """
+        view = self._look()
+        if self._desired.max_services is None and not all_waves:
+            raise WishRefused(
+                "nothing waits for approval: there is no `limits.max_services`",
+                hint="`--all-waves` is for services that wait for the waves before their own",
+            )
+        names = [name] if name else [s.name for s in self._secrets(view) if s.services]
+        found = {n: _unapproved(self._known(view, n), view.wishes.get(n), all_waves) for n in names}
+        waiting = {n: mirror.identity for n, mirror in found.items() if mirror}
+        if not waiting:
+            raise WishRefused(f"no version of {name or 'any secret'} waits for approval")
+        now = timestamp(self._clock())
+        approvals = {
+            n: Approval(
+                version=it.version,
+                created=it.created,
+                at=now,
+                why=_reason(why),
+                by=self._by,
+                all_waves=all_waves,
+            )
+            for n, it in waiting.items()
+        }
+        self._write({f"{APPROVED}{n}": each.write() for n, each in approvals.items()})
+        return "\n".join(f"Version {it.version} of {n} may be rolled." for n, it in waiting.items())
+
+    def forget(self, name: str, why: str) -> str:
+        """Release a secret that is no longer in the configuration.
+
+        Raises:
+            WishRefused: It is in the configuration, or a service needs it from a tree.
+        """
+        if any(secret.name == name for secret in self._desired.secrets):
+            raise WishRefused(f"{name} is in the configuration: take it out there first")
+        view = self._look()
+        if any(secret.name == name for secret in self._secrets(view)):
+            raise WishRefused(f"services ask for {name} or refer to it: take it out of them first")
+        own = self._known(view, name)
+        said = f"The versions of {name} will be removed once nothing refers to them."
+        holder = self._holder()
+        if holder and holder.leads(self._clock()) and not holder.goes_by(self._desired):
+            said += (
+                f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
+                " still in it: let it read the new one (SIGHUP), and repeat this."
+            )
+        return self._give(name, self._wish(Do.FORGET, why), own, view, said)
+
+    # --- the swarm -------------------------------------------------------------------------------
+
+    def _look(self) -> SwarmView:
+        return look_at_swarm(self._swarm, self._desired.instance, self._clock())
+
+    def _holder(self) -> Holder | None:
+        """Return the bridge that leads, or was the last to lead."""
+        return holder_of(self._swarm, self._desired.instance)
+
+    def _secrets(self, view: SwarmView) -> tuple[DesiredSecret, ...]:
+        """Return the configured secrets, and those of trees that are mirrored and used."""
+        return without_vault(self._desired, view).secrets
+
+    def _known(self, view: SwarmView, name: str) -> list[SecretVersion]:
+        """Return the mirrored versions of a secret, newest first. Raises ``NoSuchSecret``."""
+        secrets = self._secrets(view)
+        configured = next((s for s in secrets if s.name == name), None)
+        own = [
+            mirror
+            for mirror in view.mirrors_of(self._desired.instance, name)
+            if configured is None or mirror.identity.source == configured.source
+        ]
+        if configured is None and not own:
+            known = [secret.name for secret in secrets]
+            close = nearest(re.sub(r"_v\d+$", "", name), known)
+            meant = f"did you mean {close}? " if close else ""
+            listed = ", ".join(known) or "none"
+            raise NoSuchSecret(f"there is no secret {name}", hint=f"{meant}known are: {listed}")
+        return own
+
+    def _wish(self, do: Do, why: str, **more: Any) -> OperatorRequest:
+        return OperatorRequest(
+            do=do, at=timestamp(self._clock()), why=_reason(why), by=self._by, **more
+        )
+
+    def _give(
+        self,
+        name: str,
+        wish: OperatorRequest,
+        own: Sequence[SecretVersion],
+        view: SwarmView,
+        said: str,
+    ) -> str:
+        """Write a wish in place of a pending one; return what is to be printed, with cautions."""
+        self._write({f"{WISH}{name}": joined(wish, view.wishes.get(name)).write()})
+        return self._told(said, *cautions(name, wish, own, view))
+
+    def _told(self, *lines: str) -> str:
+        """Return what is printed of a command that a bridge is to carry out, also if none runs."""
+        holder = self._holder()
+        led = holder is not None and holder.leads(self._clock())
+        alone = () if led else (f"No bridge is running: {BY_SYNC}.",)
+        return "\n".join((*lines, *alone))
+
+    def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
+        write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
+
+
+def _reason(why: str) -> str:
+    """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
+    if len(why) > MAX_REASON:
+        raise ReasonTooLong(
+            f"--reason has {len(why):,} characters, and the limit is {MAX_REASON:,}",
+            hint="shorten it, or name a ticket. Nothing was requested",
+        )
+    return why.encode(errors="replace").decode()
+
+
+def _unapproved(
+    own: Iterable[SecretVersion], pending: OperatorRequest | None, all_waves: bool
+) -> SecretVersion | None:
+    """Return the version that an approval is for; None if none waits for it."""
+    newest = next((mirror for mirror in own if "" not in mirror.asides), None)
+    leaves = pending is not None and pending.do == Do.ROLLBACK and not pending.refused
+    if newest is None or leaves or newest.good or (newest.records and not all_waves):
+        return None
+    return newest
+
+
+def _number_of(docker_name: str, name: str, own: Sequence[SecretVersion]) -> int:
+    """Return the version number of a Docker secret. Raises ``WishRefused`` if it is no version."""
+    named = next((mirror for mirror in own if mirror.docker_name == docker_name), None)
+    if named is None:
+        there = ", ".join(mirror.docker_name for mirror in own) or "none"
+        raise WishRefused(f"{docker_name} is no version of {name}; there are: {there}")
+    return named.identity.version
+
+
+def _former(
+    name: str, own: Sequence[SecretVersion], pending: OperatorRequest | None
+) -> SecretVersion:
+    """Return the version that services go back to. Raises ``WishRefused`` if there is none."""
+    found = former_of(own, pending)
+    if found is None:
+        message = f"there is no earlier version of {name} that can be used"
+        raise WishRefused(message, hint=instead_of_former(name, own))
+    return found

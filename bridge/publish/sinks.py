@@ -1,0 +1,21 @@
+"""Lists all outlets of a running bridge."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from bridge.health.heartbeat import Heartbeat
+from bridge.publish import Sink
+from bridge.publish.notifications import Notifications
+from bridge.publish.web import Web
+from bridge.runtime.counters import NOTIFICATIONS
+
+
+def outlets(pulse: Heartbeat, log: Any) -> tuple[Sink, ...]:
+    """Return all outlets. None publishes anything before it is configured.
+
+    Args:
+        pulse: The signs of life of the bridge.
+        log: A structlog logger.
+    """
+    return (Web(pulse, log), Notifications(log, NOTIFICATIONS))

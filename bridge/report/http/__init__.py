@@ -1,0 +1,1 @@
+"""Answers to HTTP requests, apart from page and metrics."""

@@ -1,0 +1,127 @@
+"""Answers probes: is the bridge alive, is it ready, what is the state of each secret?"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
+from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
+from bridge.report.http.answers import Answer, Known
+from bridge.report.status.origin import credential_json, leader_json, view_json
+from bridge.report.status.table import status_json
+
+UNAVAILABLE = 503
+
+_THE_SERVICES_OWN = {Reason.SERVICE_MISSING, Reason.LABEL_NOT_ALLOWED, Reason.LABEL_MISTAKEN}
+NO_FAILURE = NOBODY_AWAITED | VAULT_AWAY | _THE_SERVICES_OWN
+"""Reasons of holds that do not make a bridge unready.
+
+A service may be deployed only after its secrets exist, and the deployment may wait for a ready
+bridge. And whoever may deploy a service writes its labels, which must not make the bridge unready.
+"""
+
+
+def livez(known: Known) -> Answer:
+    """Report whether the cycles run, by the same rule as ``vault-bridge health``."""
+    health = judge(known.vitals, known.age)
+    return Answer.of_text(health.message, 200 if health.healthy else UNAVAILABLE)
+
+
+def readyz(known: Known) -> Answer:
+    """Report whether rotations work, with the reasons if they do not.
+
+    A bridge is ready if its configuration is the one in the file, it has seen the swarm, it leads
+    or stands by, it has seen Vault or knows that Vault is unavailable, and no secret needs
+    somebody, see ``failures``. A bridge that stands by reports only about itself.
+    """
+    reasons = list(_reasons(known))
+    notes = list(_notes(known.seen))
+    found = {"ready": not reasons, "role": _role(known), "reasons": reasons, "notes": notes}
+    return Answer.of_json(found, UNAVAILABLE if reasons else 200)
+
+
+def leader(known: Known) -> Answer:
+    """Report only whether this bridge leads and works, for the health check of a load balancer."""
+    leads = _role(known) == "leads" and judge(known.vitals, known.age).healthy
+    return Answer.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
+
+
+def status(known: Known) -> Answer:
+    """Report the state of each secret, as ``status --json`` does. Only the leader knows it."""
+    report, seen = known.report, known.seen
+    if report is not None and not report.trouble and seen is not None and seen.plan is not None:
+        leader = {"leader": leader_json(report.holder)}
+        ends = {"credential": credential_json(report.credential_ends)}
+        states = status_json(seen.plan.conditions)
+        vault = {"vault_asked": True, "vault": view_json(None, asked=True)}
+        return Answer.of_json(states | leader | ends | vault)
+    if report is None:
+        message = "no cycle has ended yet"
+    elif report.trouble:
+        message = report.trouble
+    else:
+        whom = f": ask the one on {report.leader}, which leads" if report.leader else ""
+        message = f"this bridge stands by{whom}"
+    holder = leader_json(report.holder) if report else None
+    return Answer.of_json({"message": message, "leader": holder}, UNAVAILABLE)
+
+
+def _role(known: Known) -> str:
+    """Return whether the bridge leads or stands by."""
+    if known.report is None:
+        return "starts"
+    if known.report.trouble:
+        return "waits"
+    return "leads" if known.report.leads else "stands by"
+
+
+def _reasons(known: Known) -> Iterator[str]:
+    """Return why the bridge is not ready."""
+    health = judge(known.vitals, known.age)
+    if not health.healthy:
+        yield health.message
+    for problem in known.refused:
+        yield f"the new configuration is invalid, and the current one stays in force: {problem}"
+    report = known.report
+    if report is None:
+        yield "no cycle has ended yet"
+    elif report.trouble:
+        yield report.trouble
+    elif known.seen is not None:
+        if _is_first_look(known.seen):
+            yield "Vault has not been asked yet"
+        yield from failures(known.seen)
+
+
+def _is_first_look(seen: CycleReport) -> bool:
+    return seen.world is not None and is_first_look(seen.world.vault)
+
+
+def _notes(seen: CycleReport | None) -> Iterator[str]:
+    """Return problems that a restart or another bridge would not solve."""
+    if seen is not None and seen.world is not None and not _is_first_look(seen):
+        words = words_of_vault(seen.world.vault)
+        if words:
+            yield words
+
+
+def failures(seen: CycleReport) -> Iterator[str]:
+    """Return what needs somebody, each once, without values and lease ids.
+
+    That is everything ``Held`` or ``Degraded``, except what an operator wanted, what waits for a
+    service to be deployed, and an unavailable Vault.
+    """
+    if seen.plan is None:
+        return
+    told: dict[tuple[str, str, Reason], str] = {}
+    for condition in seen.plan.conditions:
+        for service in condition.services:
+            if service.state == State.DEGRADED:
+                told[condition.name, service.name, service.reason] = service.message
+    for hold in seen.plan.holds:
+        if not hold.waits and hold.reason not in NO_FAILURE:
+            told.setdefault((hold.secret, hold.service, hold.reason), hold.message)
+    for (secret, on, reason), message in told.items():
+        place = " on ".join(filter(None, (secret or "all secrets", on)))
+        yield f"{place}: {message} ({reason})"

@@ -1,0 +1,1 @@
+"""What a cycle writes to the log."""

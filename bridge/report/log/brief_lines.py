@@ -1,0 +1,88 @@
+"""Writes the log as sentences for a terminal, without what the command shows in another way."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from bridge import encode
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import EVENTS, EVERY_LINE, Event
+from bridge.report.remedies import remedy
+
+_SHOWN = frozenset(
+    (Event.ROLLING_BACK, Event.LEADS, Event.STANDS_BY, Event.SWARM_UNREACHABLE, Event.AUDIT)
+)
+"""Events that the lines of the services already show, besides the steps of a rotation."""
+
+_IN_TABLE = frozenset(
+    (Event.HELD, Event.NO_LONGER_HELD, Event.REFUSED, Event.SET_ASIDE, Event.OVERDUE)
+)
+"""Events that the table at the end of the command shows, with what to do."""
+
+_NEWS = frozenset(
+    (
+        Event.STARTED,
+        Event.NO_LONGER_HELD,
+        Event.WISH_DONE,
+        Event.CONFIGURATION_RELOADED,
+        Event.CYCLES_RESUMED,
+        Event.HTTP_LISTENING,
+        Event.AUDIT_WRITABLE,
+        Event.NOTIFICATIONS_RESUMED,
+    )
+)
+"""Events that are shown although nothing is wrong. The others of this level are steps of a
+rotation."""
+
+_TO_DO = (Event.HELD, Event.SET_ASIDE, Event.REFUSED)
+"""Events after which somebody has to act."""
+
+_SAID = frozenset(EVERY_LINE) | {
+    *("rotation", "docker_secret", "secret", "service", "version", "former"),
+    *("reason", "message", "wanted", "state", "vault_version", "running_version"),
+}
+"""Fields that the sentence already contains, or that only programs need."""
+
+
+def brief(kinds: Mapping[str, str], *, table: bool) -> Callable[[Mapping[str, Any]], str]:
+    """Return a function that writes a log line as a sentence; empty for what is shown otherwise.
+
+    What fails again in the same way, as a credential that the database refuses at each try, is
+    shown once, until there is something else to tell of that secret.
+
+    Args:
+        kinds: What each secret is made from, by its name, see ``DesiredSecret.kind``.
+        table: Whether a table of all secrets follows at the end.
+    """
+    hidden = _SHOWN | _IN_TABLE if table else _SHOWN
+    latest: dict[str, str] = {}
+
+    def write(line: Mapping[str, Any]) -> str:
+        event = Event(line["event"])
+        fails = event == Event.STATE and line.get("reason") == Reason.SERVICE_UNHEALTHY
+        news = event in _NEWS or (fails and not table)
+        quiet = line["level"] == "info" and not news
+        if quiet or event in hidden:
+            return ""
+        text, secret = _sentence(event, line, kinds), str(line.get("secret", ""))
+        again = bool(secret) and latest.get(secret) == text
+        latest[secret] = text
+        return "" if again else text
+
+    return write
+
+
+def _sentence(event: Event, line: Mapping[str, Any], kinds: Mapping[str, str]) -> str:
+    on = " on ".join(str(line[key]) for key in ("secret", "service") if line.get(key))
+    words = str(line.get("message") or EVENTS[event].meaning)
+    words = f"{on}: {words}" if on else f"{words[:1].upper()}{words[1:]}"
+    more = [str(line["reason"])] if line.get("reason") else []
+    more += [f"{key} {line[key]}" for key in line if key not in _SAID]
+    mark = "" if line["level"] == "info" else "! "
+    told = encode.line(f"{mark}{words}" + (f" ({', '.join(more)})" if more else ""))
+    what = ""
+    if event in _TO_DO and line.get("secret"):
+        reason, name = Reason(line["reason"]), str(line["secret"])
+        what = remedy(reason, name, str(line.get("service", "")), kind=kinds.get(name, ""))
+    return f"{told}\n  To do: {what}" if what else told

@@ -1,0 +1,1 @@
+"""Which notifications a cycle calls for."""

@@ -1,0 +1,234 @@
+"""Finds in a cycle what may be worth a notification: present problems, and what has happened."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+
+from bridge.model.configuration.notification import Topic
+from bridge.model.cycle.actions import Annotate, MintGeneration
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.world import World
+from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.stored.leased import Life
+from bridge.model.versions.labels import GOOD
+from bridge.report.status.first_expiry import first_end
+
+SWARM_AWAY = "SwarmUnreachable"
+"""The cause if cycles fail because the swarm gives no usable answer."""
+
+IN_DANGER = 1 / 3
+"""Remaining part of a lease below which it is in danger. It is renewed when two thirds remain."""
+
+_OF_LEASES = frozenset(
+    (
+        Reason.LEASE_VANISHED,
+        Reason.LEASE_UNSTABLE,
+        Reason.LEASE_ENDING,
+        Reason.GENERATIONS_FAILED,
+        Reason.RENEWAL_FAILED,
+        Reason.FORCED_BY_EXPIRY,
+    )
+)
+_WHOLE = VAULT_AWAY | {Reason.STATE_LOST, Reason.MANY_MISSING}
+_GONE = frozenset(
+    (
+        Reason.PATH_MISSING,
+        Reason.MOUNT_MISSING,
+        Reason.NAMESPACE_MISSING,
+        Reason.ROLE_MISSING,
+        Reason.VERSION_WENT_BACK,
+        Reason.PERMISSION_DENIED,
+    )
+)
+"""Reasons that have one common cause, and so one message, while `ManyMissing` holds."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Place:
+    """Where a problem is.
+
+    Attributes:
+        secret: Its name; empty for all secrets.
+        service: Name of the service; empty for the whole secret.
+    """
+
+    event: Topic
+    secret: str
+    service: str
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Trouble:
+    """One problem, for as long as it lasts.
+
+    Attributes:
+        cause: Its reason.
+        version: The newest version when a roll failed. With another version it is another problem.
+    """
+
+    place: Place
+    cause: str
+    version: int = 0
+
+    @property
+    def whole(self) -> bool:
+        """Whether its cause affects all secrets."""
+        return self.cause == SWARM_AWAY or self.cause in _WHOLE
+
+
+@dataclass(frozen=True, slots=True)
+class Happening:
+    """Something that was done in a cycle and has ended."""
+
+    event: Topic
+    secret: str
+    cause: str
+    words: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Facts:
+    """The facts of a cycle, for all receivers.
+
+    Attributes:
+        at: When it ended, seconds since the epoch.
+        instance: Name of the bridge.
+        leads: Whether this bridge led; not known after a cycle that failed.
+        failed: Whether the cycle failed, so that nothing else is known.
+        troubles: Present problems, with their descriptions.
+        happened: What was done, in order.
+        rolling: Secrets that are being rolled, whose state may still change.
+        kinds: What each secret is made from, by its name: what to do may depend on it.
+        first_end: Which lease ends first if nobody renews any, as a sentence; empty for none.
+    """
+
+    at: float
+    instance: str
+    leads: bool
+    failed: bool
+    troubles: Mapping[Trouble, str]
+    happened: tuple[Happening, ...]
+    rolling: frozenset[str]
+    kinds: Mapping[str, str]
+    first_end: str
+
+
+def facts_of(report: CycleReport, instance: str) -> Facts:
+    """Return the facts of a cycle."""
+    conditions = report.plan.conditions if report.plan else ()
+    return Facts(
+        at=report.at,
+        instance=instance,
+        leads=report.leads,
+        failed=report.plan is None and bool(report.trouble),
+        troubles=troubles_of(report, instance),
+        happened=happenings_of(report, instance),
+        rolling=frozenset(c.name for c in conditions if _is_rolling(c)),
+        kinds={condition.name: condition.kind for condition in conditions},
+        first_end=first_end(conditions, report.at),
+    )
+
+
+def _is_rolling(condition: Condition) -> bool:
+    """Return whether a secret, or a service that may be going back, is not where it will stay."""
+    states = (condition.state, *(service.state for service in condition.services))
+    return State.ROLLING in states
+
+
+def troubles_of(report: CycleReport, instance: str) -> dict[Trouble, str]:
+    """Return the problems at the end of a cycle, with their descriptions.
+
+    After a cycle that failed, only that failure is known.
+    """
+    if report.plan is None or report.world is None:
+        place = Place(Topic.HELD, "", "")
+        return {Trouble(place, SWARM_AWAY): report.trouble} if report.trouble else {}
+    found: dict[Trouble, str] = {}
+    for condition in report.plan.conditions:
+        found.update(_of_services(condition))
+        found.update(_of_age(condition))
+        if condition.leases:
+            found.update(_of_leases(condition.name, report.world, instance, report.at))
+    for trouble, words in _of_holds(report.plan, found):
+        found.setdefault(trouble, words)
+    return found
+
+
+def _of_holds(plan: Plan, failed: Collection[Trouble]) -> tuple[tuple[Trouble, str], ...]:
+    """Return the holds that do not end by themselves; many that are gone at once have one cause."""
+    failing = {(trouble.place.secret, trouble.place.service) for trouble in failed}
+    holds = [h for h in plan.holds if not (h.waits or _is_told_as_failed(h, failing))]
+    many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
+    forced = (notice for notice in plan.notices if notice.reason == Reason.FORCED_BY_EXPIRY)
+    return tuple((_held(hold, many=many), hold.message) for hold in (*holds, *forced))
+
+
+def _of_age(condition: Condition) -> Iterator[tuple[Trouble, str]]:
+    if condition.overdue:
+        known = condition.message if condition.reason == Reason.OVERDUE else ""
+        words = known or "the version in use is older than `max_age`"
+        yield Trouble(Place(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE), words
+
+
+def _of_services(condition: Condition) -> Iterator[tuple[Trouble, str]]:
+    newest = max(condition.versions, default=0)
+    for service in condition.services:
+        if service.state == State.DEGRADED:
+            place = Place(Topic.FAILED, condition.name, service.name)
+            yield Trouble(place, service.reason, newest), service.message
+
+
+def _is_told_as_failed(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
+    """Return whether a hold is a failed roll, or follows from one on another service."""
+    if hold.reason == Reason.FAILED_ELSEWHERE:
+        return any(secret == hold.secret for secret, _ in failing)
+    return bool(hold.service) and (hold.secret, hold.service) in failing
+
+
+def _held(hold: Hold, *, many: bool) -> Trouble:
+    event = Topic.LEASE_DANGER if hold.reason in _OF_LEASES else Topic.HELD
+    cause = Reason.MANY_MISSING if many and hold.reason in _GONE else hold.reason
+    return Trouble(Place(event, hold.secret, hold.service), cause)
+
+
+def _of_leases(name: str, world: World, instance: str, now: float) -> Iterator[tuple[Trouble, str]]:
+    """Yield the leases in use that nobody has renewed in time."""
+    for mirror in world.swarm.mirrors_of(instance, name):
+        view = world.vault.generations.get(mirror.id)
+        lease = view.lease if view else None
+        if mirror.id not in world.swarm.live_ids or not isinstance(lease, Life):
+            continue
+        ending = mirror.leased is None or mirror.leased.over
+        if not ending and lease.ends - now < lease.granted * IN_DANGER:
+            words = f"the lease of v{mirror.identity.version}, which tasks use, expires soon"
+            yield Trouble(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_ENDING), words
+
+
+def happenings_of(report: CycleReport, instance: str) -> tuple[Happening, ...]:
+    """Return what was done in a cycle and is worth a message, in order."""
+    if report.world is None:
+        return ()
+    found = (_happening(outcome, report.world, instance) for outcome in report.outcomes)
+    return tuple(happening for happening in found if happening)
+
+
+def _happening(outcome: Outcome, world: World, instance: str) -> Happening | None:
+    action = outcome.action
+    if outcome.result != Result.DONE:
+        return None
+    if isinstance(action, MintGeneration) and action.reason == Reason.LEASE_VANISHED:
+        return Happening(Topic.LEASE_DANGER, action.secret, action.reason, action.why)
+    if not isinstance(action, Annotate) or GOOD not in action.put:
+        return None
+    mirrors = world.swarm.mirrors_of(instance, action.secret)  # the newest first
+    new = next((mirror for mirror in mirrors if mirror.id == action.secret_id), None)
+    former = (m for m in mirrors if new and m.good and m.order < new.order)
+    before = next(former, None)
+    if new is None or before is None:
+        return None  # the first version replaces nothing
+    words = f"v{before.identity.version} was replaced by v{new.identity.version}"
+    return Happening(Topic.ROTATED, action.secret, Reason.CONVERGED, words)

@@ -1,0 +1,246 @@
+"""Decides which messages a receiver gets, from a cycle and from what it was told before.
+
+1. There is *one message for each change and cause*, which names all secrets with that cause.
+   Further secrets follow in another message, after ``min_interval``. If the cause is Vault or the
+   swarm as a whole, there is no further message.
+2. *Held* is reported after ``held_after``, everything else at once.
+3. *Problems that existed when this process became the leader* are reported after ``held_after``.
+   Mostly the process that led before has reported them, and a bridge that restarts repeatedly must
+   not report them each time. If they end earlier, they count as reported, and *recovered* follows:
+   an alert may be open for them. But if something was only held, nobody may know of it.
+4. *Recovered* follows for what was reported, once it is well and nothing of it is rolling. If the
+   cause still exists elsewhere, it waits for ``min_interval``, so that one message covers many. If
+   the cause is a whole server, it waits until the server is back for all.
+5. A roll that fails again on a newer version is another change.
+6. If the clock is set back, times in the future count as now, so that nothing waits for hours.
+
+It is pure. If its state is lost, it behaves like another process that becomes the leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+from bridge.model.configuration.notification import Message, Receiver, Topic
+from bridge.report.notifications.messages import happened, recovered, troubled
+from bridge.report.notifications.problems import (
+    SWARM_AWAY,
+    Facts,
+    Happening,
+    Place,
+    Trouble,
+)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ReceiverState:
+    """What one receiver was told, and what is to be reported. Times are seconds since the epoch.
+
+    Attributes:
+        began: When this process became the leader; None while it is not.
+        since: When each problem was first seen.
+        words: The description of each problem.
+        old: Problems that existed when this process became the leader.
+        told: Problems that were reported, or are on their way.
+        presumed: Those of them that only count as reported, by case 3.
+        over: When each reported place was well again, until that is reported.
+        sent: When the last message of an event and cause was sent.
+        happened: What was done and is not reported yet.
+        partly_recovered: Whether the last *recovered* left problems open, so that another is due.
+    """
+
+    began: float | None = None
+    since: Mapping[Trouble, float] = field(default_factory=dict)
+    words: Mapping[Trouble, str] = field(default_factory=dict)
+    old: frozenset[Trouble] = frozenset()
+    told: frozenset[Trouble] = frozenset()
+    presumed: frozenset[Trouble] = frozenset()
+    over: Mapping[Place, float] = field(default_factory=dict)
+    sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
+    happened: tuple[Happening, ...] = ()
+    partly_recovered: bool = False
+
+
+KNOWS_NOTHING = ReceiverState()
+
+
+def messages_of(
+    receiver: Receiver, former: ReceiverState, facts: Facts
+) -> tuple[tuple[Message, ...], ReceiverState]:
+    """Return the messages for a cycle, and the receiver's new state."""
+    former = _not_later(former, facts.at)
+    now: Mapping[Trouble, str] = facts.troubles
+    moving: Collection[str] = facts.rolling
+    if facts.failed and former.began is not None:
+        # Nothing is known but that cycles fail; all else is as it was.
+        now = {t: w for t, w in former.words.items() if t.cause != SWARM_AWAY} | dict(now)
+        moving = {trouble.place.secret for trouble in former.told}
+    elif not facts.leads:
+        return (), KNOWS_NOTHING
+    now = {trouble: words for trouble, words in now.items() if _concerns(receiver, trouble)}
+    state = _seen(receiver, former, now, facts.at)
+    if former.began is None:
+        return (), replace(state, old=frozenset(now))
+    new = [happening for happening in facts.happened if _is_wanted(receiver, happening)]
+    state = replace(state, happened=_without_repeats((*state.happened, *new)))
+    state = _ended(state, moving, facts.at)
+    messages: list[Message] = []
+    for tell in (_tell_troubles, _tell_recoveries, _tell_happenings):
+        told, state = tell(receiver, state, facts)
+        messages += told
+    return tuple(messages), state
+
+
+def _not_later(state: ReceiverState, at: float) -> ReceiverState:
+    return replace(
+        state,
+        since={trouble: min(since, at) for trouble, since in state.since.items()},
+        over={place: min(since, at) for place, since in state.over.items()},
+        sent={group: min(sent, at) for group, sent in state.sent.items()},
+    )
+
+
+def _concerns(receiver: Receiver, trouble: Trouble) -> bool:
+    return receiver.concerns(trouble.place.secret)
+
+
+def _is_wanted(receiver: Receiver, happening: Happening) -> bool:
+    return happening.event in receiver.events and receiver.concerns(happening.secret)
+
+
+def _without_repeats(happened: Iterable[Happening]) -> tuple[Happening, ...]:
+    """Keep the latest of each event and secret, which limits what waits."""
+    latest = {(happening.event, happening.secret): happening for happening in happened}
+    return tuple(latest.values())
+
+
+def _seen(
+    receiver: Receiver, former: ReceiverState, now: Mapping[Trouble, str], at: float
+) -> ReceiverState:
+    ended = {trouble for trouble in former.old - now.keys() if _is_told_at_once(receiver, trouble)}
+    presumed = (former.presumed & former.told) | (ended - former.told)
+    again = presumed & now.keys()  # before it had recovered: nobody may know of it yet
+    return replace(
+        former,
+        began=at if former.began is None else former.began,
+        since={trouble: former.since.get(trouble, at) for trouble in now},
+        words=now,
+        old=(former.old & now.keys()) | again,
+        told=(former.told | ended) - again,
+        presumed=presumed - again,
+    )
+
+
+def _is_told_at_once(receiver: Receiver, trouble: Trouble) -> bool:
+    """Return whether a receiver knows of a problem as soon as there is one."""
+    event = trouble.place.event
+    return event != Topic.HELD and event in receiver.events
+
+
+def _ended(state: ReceiverState, moving: Collection[str], at: float) -> ReceiverState:
+    """Note reported problems that have ended, and those that came back before that was reported."""
+    present = {trouble.place for trouble in state.since}
+    over = {place: since for place, since in state.over.items() if place not in present}
+    for trouble in state.told:
+        place = trouble.place
+        if place not in present and (trouble.whole or place.secret not in moving):
+            over.setdefault(place, at)
+    return replace(state, over=over)
+
+
+_Group = tuple[Topic, str]
+"""An event and its cause."""
+
+
+def _tell_troubles(
+    receiver: Receiver, state: ReceiverState, facts: Facts
+) -> tuple[list[Message], ReceiverState]:
+    messages: list[Message] = []
+    at = facts.at
+    told, sent = set(state.told), dict(state.sent)
+    for (event, cause), group in _by_cause(state.since.keys() - state.told).items():
+        if event not in receiver.events or not any(_is_due(receiver, state, t, at) for t in group):
+            continue
+        if group[0].whole and any(t.cause == cause for t in state.told & state.since.keys()):
+            told.update(group)
+            continue
+        if _is_too_soon(receiver, sent, (event, cause), at):
+            continue
+        since = min(state.since[trouble] for trouble in group)
+        words = {trouble.place: state.words[trouble] for trouble in group}
+        messages.append(troubled(event, cause, words, since, facts))
+        told.update(group)
+        sent[event, cause] = at
+    return messages, replace(state, told=frozenset(told), sent=sent)
+
+
+def _by_cause(troubles: Iterable[Trouble]) -> dict[_Group, list[Trouble]]:
+    found: dict[_Group, list[Trouble]] = {}
+    for trouble in sorted(troubles):
+        found.setdefault((trouble.place.event, trouble.cause), []).append(trouble)
+    return found
+
+
+def _is_due(receiver: Receiver, state: ReceiverState, trouble: Trouble, at: float) -> bool:
+    waits = trouble.place.event == Topic.HELD or trouble in state.old
+    return at - state.since[trouble] >= (receiver.held_after if waits else 0.0)
+
+
+def _is_too_soon(receiver: Receiver, sent: Mapping[_Group, float], what: _Group, at: float) -> bool:
+    return what in sent and at - sent[what] < receiver.min_interval
+
+
+def _tell_recoveries(
+    receiver: Receiver, state: ReceiverState, facts: Facts
+) -> tuple[list[Message], ReceiverState]:
+    causes = _recovered(receiver, state, facts.at) if state.over else {}
+    if not (causes or state.partly_recovered):
+        return [], state
+    over = {place: since for place, since in state.over.items() if place not in causes}
+    told = frozenset(trouble for trouble in state.told if trouble.place not in causes)
+    unresolved = _unresolved(receiver, replace(state, told=told))
+    state = replace(state, over=over, told=told, partly_recovered=bool(unresolved))
+    if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
+        return [], state
+    return [recovered(causes, facts.at, facts.instance, unresolved)], state
+
+
+def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
+    """Return where an incident is open or about to be, also one from the former leader."""
+    pending = (t for t in state.since if t in state.old or _is_told_at_once(receiver, t))
+    return {t.place for t in (*state.told, *pending) if t.place.event in receiver.events}
+
+
+def _recovered(receiver: Receiver, state: ReceiverState, at: float) -> dict[Place, tuple[str, ...]]:
+    """Return what to report as well again, with what was wrong."""
+    former: dict[Place, list[Trouble]] = {}
+    for trouble in sorted(state.told):
+        former.setdefault(trouble.place, []).append(trouble)
+    go_on = {(trouble.place.event, trouble.cause) for trouble in state.since}
+    causes: dict[Place, tuple[str, ...]] = {}
+    for place, since in sorted(state.over.items()):
+        elsewhere = [t for t in former[place] if (place.event, t.cause) in go_on]
+        waits = receiver.min_interval if elsewhere else 0.0
+        if not any(trouble.whole for trouble in elsewhere) and at - since >= waits:
+            causes[place] = tuple(dict.fromkeys(trouble.cause for trouble in former[place]))
+    return causes
+
+
+def _tell_happenings(
+    receiver: Receiver, state: ReceiverState, facts: Facts
+) -> tuple[list[Message], ReceiverState]:
+    messages: list[Message] = []
+    waiting: list[Happening] = []
+    sent = dict(state.sent)
+    groups: dict[_Group, list[Happening]] = {}
+    for happening in state.happened:
+        groups.setdefault((happening.event, happening.cause), []).append(happening)
+    for (event, cause), group in groups.items():
+        if _is_too_soon(receiver, sent, (event, cause), facts.at):
+            waiting += group
+            continue
+        words = {happening.secret: happening.words for happening in group}
+        messages.append(happened(event, cause, words, facts.at, facts.instance))
+        sent[event, cause] = facts.at
+    return messages, replace(state, happened=tuple(waiting), sent=sent)

@@ -1,0 +1,47 @@
+"""Writes times for the page: relative ones, and the exact time beside them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from bridge.model.text.times import largest_unit
+
+_UNITS = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
+
+
+def span(seconds: float) -> str:
+    """Return a duration in its two largest units: ``3m 20s``, ``12d 4h``, ``45s``."""
+    left = max(0, round(seconds))
+    parts: list[str] = []
+    for unit, size in _UNITS:
+        count, left = divmod(left, size)
+        if count or (unit == "s" and not parts):
+            parts.append(f"{count}{unit}")
+        elif parts:
+            break
+    return " ".join(parts[:2])
+
+
+def short(seconds: float) -> str:
+    """Return a duration in its largest unit: ``3m``, ``12d``."""
+    return largest_unit(round(seconds))
+
+
+def ago(seconds: float) -> str:
+    """Return how long ago something was."""
+    return f"{short(seconds)} ago" if seconds >= 1 else "just now"
+
+
+def until(seconds: float) -> str:
+    """Return when something will be, or how long ago it was."""
+    return f"in {span(seconds)}" if seconds > 0 else ago(-seconds)
+
+
+def exact(at: float) -> str:
+    """Return a time for people, in UTC."""
+    return datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+
+
+def count(number: int, noun: str) -> str:
+    """Return a number with its noun: ``1 task``, ``1,000 secrets``."""
+    return f"{number:,} {noun}" + ("" if number == 1 else "s")

@@ -1,0 +1,339 @@
+"""The content of the status page, as frozen dataclasses. The template only writes them out.
+
+Times are seconds since the epoch, or None if not known. Texts are plain; the template escapes them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from bridge.model.reasons import State
+from bridge.report.status.marks import Mark
+
+
+class Standing(StrEnum):
+    """Whether a secret needs somebody: the sections of the page, the most urgent first."""
+
+    NEEDS = "needs"
+    MOVES = "moves"
+    WAITS = "waits"
+    CURRENT = "current"
+
+
+class Tone(StrEnum):
+    """How bad something is. Each value has its own shape besides its colour."""
+
+    GOOD = "good"
+    MOVES = "moves"
+    WAITS = "waits"
+    BAD = "bad"
+
+
+@dataclass(frozen=True, slots=True)
+class Bar:
+    """How much of a credential is left if nobody renews it.
+
+    Attributes:
+        ends: When it ends.
+        left: The remaining part, from 0 to 1; None if its whole duration is not known.
+        low: Whether little is left.
+        static: Whether it is a password that Vault rotates then, and not a lease.
+    """
+
+    ends: float
+    left: float | None
+    low: bool
+    static: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class TaskCount:
+    """The tasks of a service with one version.
+
+    Attributes:
+        version: None for tasks without a version of the secret.
+        running: How many of them run.
+        others: How many are starting or ending.
+    """
+
+    version: int | None
+    running: int
+    others: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ServiceLine:
+    """One service, for one secret.
+
+    Attributes:
+        version: Version that its Spec refers to.
+        tasks: Its live tasks by version, newest first.
+        wanted: Desired number of running tasks; None if the service is not in the swarm.
+        remedy: What to do; empty if there is nothing to do.
+    """
+
+    name: str
+    state: State
+    reason: str
+    message: str
+    version: int | None
+    tasks: tuple[TaskCount, ...]
+    wanted: int | None
+    remedy: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """A period of time; ``until`` is None while it lasts."""
+
+    since: float
+    until: float | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Rotation:
+    """What the labels of a mirrored version tell about its rotation.
+
+    Attributes:
+        id: Name of the rotation, the same in log, metrics and evidence.
+        by: Who wrote the version, from Vault or the path's own metadata; may be empty.
+        created: When Vault created the version.
+        mirrored: When its Docker secret was created.
+        begun: When the first service was rolled to it.
+        good: When every service had converged and baked on it.
+        ended: When nothing used it any more, or its credential ended.
+        both: When this version and the one before were both valid, or both in use.
+        aside: Whether it is set aside, for all services or for one.
+    """
+
+    version: int
+    id: str
+    by: str
+    created: float
+    mirrored: float
+    begun: float | None
+    good: float | None
+    ended: float | None
+    both: Span | None
+    aside: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Lease:
+    """The credential of one generation, without the id of its lease and without its accessor."""
+
+    version: int
+    static: bool
+    role: str
+    user: str
+    ends: float | None
+    hard_end: float | None
+    custody_ends: float | None
+    next: str
+    next_at: float | None
+    because: str
+
+
+@dataclass(frozen=True, slots=True)
+class Segment:
+    """A part of a drawn lane, from ``x`` on; the style sheet defines its classes."""
+
+    x: float
+    width: float
+    look: str
+
+
+@dataclass(frozen=True, slots=True)
+class Lane:
+    """The drawn life of one version; ``aside`` if it is set aside."""
+
+    version: int
+    y: float
+    segments: tuple[Segment, ...]
+    aside: bool
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Band:
+    """A drawn period in which two versions were both valid, or both in use."""
+
+    x: float
+    width: float
+    y: float
+    height: float
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Tick:
+    """A drawn time on the axis; ``anchor`` is SVG's ``text-anchor``."""
+
+    x: float
+    text: str
+    anchor: str
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """The drawn rotations of a secret, in units of its own box. Quiet periods are drawn shorter."""
+
+    width: float
+    height: float
+    lanes: tuple[Lane, ...]
+    bands: tuple[Band, ...]
+    ticks: tuple[Tick, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Dot:
+    """A service in the row of a secret."""
+
+    name: str
+    state: State
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Details:
+    """The details of a secret, which are shown when its row is opened.
+
+    Attributes:
+        leased: Whether its versions are credentials with an end.
+        source: Its place in Vault, in words.
+        link: Its page in Vault's own user interface; empty if that is not configured.
+    """
+
+    remedy: str
+    services: tuple[ServiceLine, ...]
+    rotations: tuple[Rotation, ...]
+    timeline: Timeline | None
+    leased: bool
+    leases: tuple[Lease, ...]
+    marks: tuple[Mark, ...]
+    source: str
+    link: str
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Row:
+    """One secret.
+
+    Attributes:
+        standing: The section that it is in.
+        is_current: Whether every service is known to be on Vault's current version; None if that
+            version is not known.
+        vault_version: None if Vault gave no answer.
+        created: When Vault created the running version.
+        overdue: Whether the running version is older than ``max_age`` allows.
+        lease: What is left of the running version's credential; None if it has none.
+        quiet: Whether its reason needs no message: all is well, or a banner shows it.
+        moved: Tasks on the new version, and how many shall be; None if nothing is rolled.
+        details: None if the page does not contain them.
+        setback: Says that the newest version failed or was rolled back; else empty.
+    """
+
+    name: str
+    state: State
+    standing: Standing
+    reason: str
+    message: str
+    is_current: bool | None
+    vault_version: int | None
+    running_version: int | None
+    created: float | None
+    overdue: bool
+    lease: Bar | None
+    quiet: bool
+    moved: tuple[int, int] | None
+    services: tuple[Dot, ...]
+    details: Details | None = None
+    setback: str = ""
+
+    @property
+    def text(self) -> str:
+        """The text in which a search looks."""
+        names = (self.name, *(service.name for service in self.services), self.reason)
+        return " ".join(names).lower()
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """A reason that several secrets of a section have."""
+
+    reason: str
+    count: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Section:
+    """The secrets with one standing.
+
+    Attributes:
+        count: How many there are, including those that the query leaves out.
+    """
+
+    standing: Standing
+    title: str
+    count: int
+    rows: tuple[Row, ...]
+    causes: tuple[Cause, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Banner:
+    """Something that concerns the whole bridge."""
+
+    tone: Tone
+    title: str
+    text: str
+    remedy: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Fact:
+    """One fact about the bridge, with its time."""
+
+    name: str
+    text: str
+    at: float | None = None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Query:
+    """What somebody searches.
+
+    Attributes:
+        text: Each of its words must be in the name of the secret, of a service, or in the reason.
+        standing: None for all.
+        open: Names of the secrets whose details are requested.
+    """
+
+    text: str = ""
+    standing: Standing | None = None
+    open: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class PageView:
+    """The whole page.
+
+    Attributes:
+        tone: How bad the headline is.
+        headline: The overall answer.
+        detail: One more sentence about it; may be empty.
+        total: How many secrets there are.
+        all_details: Whether every row has its details; otherwise only the requested ones.
+    """
+
+    instance: str
+    version: str
+    now: float
+    tone: Tone
+    headline: str
+    detail: str
+    banners: tuple[Banner, ...]
+    facts: tuple[Fact, ...]
+    sections: tuple[Section, ...]
+    total: int
+    query: Query
+    all_details: bool

@@ -1,0 +1,53 @@
+"""Lays rules out as the text of a policy, in several parts if Vault would refuse its size."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator
+
+from bridge import encode
+from bridge.errors import BridgeError, Exit
+from bridge.model.vault.policy_rule import Rule
+
+MAX_POLICY_BYTES = 1024 * 1024 - 4096
+"""Vault's default limit for a string in a request and for a Raft entry, less room for a header."""
+
+_COMMENT_COLUMN = 120
+"""Comments are aligned up to this column, so that one long path does not pad every line."""
+
+
+class NoPolicy(BridgeError):
+    """The configuration has a name that a policy or a role in Vault cannot express."""
+
+    exit_code = Exit.USAGE
+
+
+def policy_text(header: Iterable[str], rules: Iterable[Rule]) -> str:
+    """Return rules as HCL, below comment lines. Raises ``NoPolicy``."""
+    lines = (*map(encode.comment, header), *_lines(tuple(rules)))
+    return "".join(f"{line}\n" for line in lines)
+
+
+def split(rules: tuple[Rule, ...]) -> list[list[Rule]]:
+    """Return the rules in their order, in groups that each fit a policy. Raises ``NoPolicy``."""
+    parts: list[list[Rule]] = [[]]
+    used = 0
+    for rule, line in zip(rules, _lines(rules), strict=True):
+        # Vault stores the text in JSON, where Go writes these three as `\u003c` and so on.
+        size = len(json.dumps(line)) + 5 * sum(map(line.count, "<>&"))
+        if used + size > MAX_POLICY_BYTES:
+            parts.append([])
+            used = 0
+        parts[-1].append(rule)
+        used += size
+    return parts
+
+
+def _lines(rules: tuple[Rule, ...]) -> Iterator[str]:
+    stanzas = [rule.hcl for rule in rules]
+    width = min(max(map(len, stanzas), default=0), _COMMENT_COLUMN)
+    for rule, stanza in zip(rules, stanzas, strict=True):
+        if rule.problem:
+            hint = "use another name in Vault, or `trees` if you mean all paths of a folder"
+            raise NoPolicy(rule.problem, hint=hint)
+        yield f"{stanza:<{width}}  {encode.comment(rule.why)}"

@@ -1,0 +1,368 @@
+"""Writes the least policy that a configuration needs in Vault, as HCL and as commands."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import assert_never
+
+from bridge import encode
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import (
+    CUSTODY,
+    PIPELINE,
+    AppRole,
+    CertLogin,
+    JwtLogin,
+    TokenFile,
+    VaultSettings,
+)
+from bridge.model.vault.policy_rule import CAPABILITIES, Rule
+from bridge.model.versions.source import Source
+from bridge.report.policy.hcl import policy_text, split
+from bridge.report.policy.vault_writes import VaultWrite
+from bridge.report.vault_status.rules import bridge_rules, reader_rules
+from bridge.sources.kinds import kind_of
+from bridge.sources.units import units_of
+
+_TOKEN_ROLE = {
+    "orphan": "true",
+    "renewable": "true",
+    "token_type": "service",
+    "token_no_default_policy": "true",
+}
+
+LOOKUP_SELF = Rule("auth/token/lookup-self", ("read",), "tell a dead token from a missing policy")
+REVOKE_SELF = Rule("auth/token/revoke-self", ("update",), "revoke a command's token when it exits")
+RENEW_SELF = Rule("auth/token/renew-self", ("update",), "keep the bridge's token alive")
+
+
+def custody_name(vault: VaultSettings) -> str:
+    """Return the name of the policy of custody tokens."""
+    return f"{vault.policy}-{CUSTODY}"
+
+
+def pipeline_name(vault: VaultSettings) -> str:
+    """Return the name of the policy of a pipeline that writes leased credentials into KV."""
+    return f"{vault.policy}-{PIPELINE}"
+
+
+def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
+    """Return the rules for the bridge's own token.
+
+    Vault's ``default`` policy contains all but the last; a role without that policy needs them
+    here.
+
+    Args:
+        role: Name of the AppRole that the bridge has logged in as, if it is known.
+    """
+    rules: tuple[Rule, ...] = (LOOKUP_SELF, RENEW_SELF, CAPABILITIES)
+    if not isinstance(vault.auth, TokenFile):
+        rules += (REVOKE_SELF,)
+    if not isinstance(vault.auth, AppRole):
+        return rules
+    place = f"auth/{vault.auth.mount}/role/{role or vault.policy}/secret-id/lookup"
+    return (
+        *rules,
+        Rule(
+            place, ("update",), "let `vault-bridge status` show when the bridge's secret id expires"
+        ),
+    )
+
+
+def rules_for(source: Source) -> tuple[Rule, ...]:
+    """Return the rules for a source; the first one is only for reading versions."""
+    rules = kind_of(source).rules(source)
+    if "*" in str(source):
+        return rules
+    # No configured name has a `*`, so the kind has added it on purpose, as for a tree.
+    return tuple(replace(rule, glob=True) if rule.path.endswith("*") else rule for rule in rules)
+
+
+_CREATE = "auth/token/create/"
+
+
+def lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the additional rules for leased credentials: for their leases and their custody."""
+    create: tuple[Rule, ...] = ()
+    if vault.custody:
+        place = f"{_CREATE}{vault.custody.token_role}"
+        create = (Rule(place, ("update",), "make the custody token of each credential"),)
+    return (
+        *create,
+        Rule("auth/token/lookup-accessor", ("update",), "see whether a custody token is valid"),
+        Rule("auth/token/renew-accessor", ("update",), "renew a custody token"),
+        Rule("auth/token/revoke-accessor", ("update",), "revoke a custody token"),
+        Rule("sys/leases/lookup", ("update",), "see whether a credential is valid"),
+        Rule("sys/leases/renew", ("update",), "renew or shorten a lease"),
+        Rule("sys/leases/revoke", ("update",), "revoke a credential at once"),
+    )
+
+
+def signing_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the rules for signing the evidence; none if it is not signed."""
+    key = vault.transit
+    if key is None:
+        return ()
+    return (
+        Rule(f"{key.mount}/sign/{key.key}", ("update",), "sign the evidence"),
+        Rule(f"{key.mount}/verify/{key.key}", ("update",), "let `vault-bridge evidence` verify it"),
+    )
+
+
+def trigger_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the rule for reading ``poll.trigger``, if there is a trigger."""
+    if vault.trigger is None:
+        return ()
+    place = f"{vault.trigger.mount}/data/{vault.trigger.path}"
+    return (Rule(place, ("read",), "see which paths to read at once"),)
+
+
+def token_role_rule(vault: VaultSettings) -> Rule | None:
+    """Return the rule with which `check` reads the custody token role; None if there is no role."""
+    if vault.custody is None:
+        return None
+    place = f"auth/token/roles/{vault.custody.token_role}"
+    return Rule(place, ("read",), "let `vault-bridge check` judge the token role")
+
+
+def _token_role(vault: VaultSettings) -> VaultWrite:
+    assert vault.custody  # noqa: S101 - there is a token role only where it is configured
+    place = f"auth/token/roles/{vault.custody.token_role}"
+    return VaultWrite.of(place, allowed_policies=custody_name(vault), **_TOKEN_ROLE)
+
+
+def token_role_command(vault: VaultSettings) -> str:
+    """Return the command that creates the custody token role."""
+    return _token_role(vault).command
+
+
+def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the lease rules that a configuration needs: without tokens if others create them."""
+    if creds_rules(desired):
+        return lease_rules(vault)
+    if not any(secret.content.lease for secret in desired.secrets):
+        return ()
+    return tuple(rule for rule in lease_rules(vault) if not rule.path.startswith(_CREATE))
+
+
+def creds_rules(desired: Desired) -> tuple[Rule, ...]:
+    """Return the rules for a custody token: only to create a credential."""
+    sources = dict.fromkeys(secret.source for secret in desired.secrets)
+    return tuple(rule for source in sources for rule in kind_of(source).custody_rules(source))
+
+
+def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return all rules for the bridge's token with a configuration, each path once, in order."""
+    secrets = {secret.source for secret in desired.secrets}
+    secrets.update(tree.place for tree in desired.trees)
+    rules: list[Rule] = []
+    for source in desired.sources:
+        rules += rules_for(source)[: None if source in secrets else 1]
+    for source in desired.sources:
+        outline = kind_of(source).outline_rule(source) if source in secrets else None
+        rules += (outline,) if outline else ()
+    folders = {unit.folder: kind_of(unit.sources[0]) for unit in units_of(desired.sources)}
+    for folder, kind in folders.items():
+        rules += kind.folder_rules(folder) if folder else ()
+    rules += trigger_rules(vault)
+    rules += needed_lease_rules(desired, vault)
+    rules += () if vault.custody else creds_rules(desired)
+    role = token_role_rule(vault) if needed_lease_rules(desired, vault) else None
+    rules += (role,) if role else ()
+    return (*rules, *bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
+
+
+def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
+    """Return the whole policy as one text, whatever its size. Raises ``NoPolicy``."""
+    return policy_text(_header(desired, vault, vault.policy), rules_of(desired, vault))
+
+
+def policy_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return the policies of the bridge's token by name: one, unless that is too large for Vault.
+
+    Raises ``NoPolicy``.
+    """
+    rules = rules_of(desired, vault)
+    parts = split(rules)
+    if len(parts) > 1:
+        # A token from before the split has only the first part. It must still keep leases alive.
+        vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault)}
+        vital.update(creds_rules(desired), *(rules_for(s) for s in desired.sources if s.leased))
+        parts = split(tuple(sorted(rules, key=lambda rule: rule not in vital)))
+    return _named(vault.policy, parts, lambda name: _header(desired, vault, name))
+
+
+def reader_name(vault: VaultSettings) -> str:
+    """Return the name of the policy for reading the status in Vault."""
+    return f"{vault.policy}-reader"
+
+
+def reader_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return that policy, as ``policy_parts`` does; empty without ``vault.status``."""
+
+    def header(name: str) -> list[str]:
+        return [
+            f"For `vault-bridge wait` and for reading the status: the policy {name}.",
+            "Vault applies only the most specific path. A token that also has secret/* would lose",
+            "its other capabilities on these paths, and does not need this policy.",
+        ]
+
+    rules = reader_rules(desired, vault)
+    return _named(reader_name(vault), split(rules), header) if rules else {}
+
+
+def _named(
+    first: str, parts: list[list[Rule]], header: Callable[[str], list[str]]
+) -> dict[str, str]:
+    names = [first, *(f"{first}.part-{n}" for n in range(2, len(parts) + 1))]
+    return {name: policy_text(header(name), part) for name, part in zip(names, parts, strict=True)}
+
+
+def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return all policies that the bridge needs by name, including that of custody tokens."""
+    custody = custody_hcl(desired, vault)
+    return policy_parts(desired, vault) | ({custody_name(vault): custody} if custody else {})
+
+
+def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
+    namespaces = sorted({source.namespace for source in desired.sources if source.namespace})
+    return [
+        f"The least that vault-bridge needs for this configuration: the policy {name}.",
+        *(f"It belongs into the namespace {namespace}." for namespace in namespaces),
+        "`vault-bridge policy --commands` prints the commands that put it in place.",
+        *(["`vault-bridge policy --reader` is for reading the status."] if vault.status else []),
+    ]
+
+
+def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
+    """Return the policy for custody tokens, including a pipeline's; empty if there are none."""
+    pipelines = (s.content.lease.role for s in desired.secrets if s.content.lease)
+    theirs = (rule for role in pipelines for rule in kind_of(role).custody_rules(role))
+    rules = dict.fromkeys((*creds_rules(desired), *theirs))
+    if not rules or not vault.custody:
+        return ""
+    head = f"All that a custody token may do: the policy {custody_name(vault)}, on nothing else."
+    return policy_text([head], rules)
+
+
+def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
+    """Return the policy for a pipeline that writes leased credentials into KV; may be empty.
+
+    With it, the pipeline can neither read the path nor create a credential directly: each
+    credential is created with a custody token.
+    """
+    leased = [secret for secret in desired.secrets if secret.content.lease]
+    if not leased or vault.custody is None:
+        return ""
+    sources = dict.fromkeys(secret.source for secret in leased)
+    rules = (
+        Rule(f"{_CREATE}{vault.custody.token_role}", ("update",), "make a custody token"),
+        *(rule for source in sources for rule in kind_of(source).writer_rules(source)),
+    )
+    name = pipeline_name(vault)
+    commands = (
+        f"vault-bridge policy --pipeline | vault policy write {name} -",
+        f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -",
+        token_role_command(vault),
+    )
+    metas = (f"-metadata=bridge={desired.instance} -metadata=secret={s.name}" for s in leased)
+    create = encode.shell("vault", "token", "create", f"-role={vault.custody.token_role}")
+    head = [
+        f"All that a pipeline needs to write leased credentials: the policy {name}.",
+        *(f"  {command}" for command in commands),
+        f"It makes custody tokens by `{create}` with",
+        *metas,
+    ]
+    return policy_text(head, rules)
+
+
+def commands(desired: Desired, vault: VaultSettings) -> tuple[str, ...]:
+    """Return the commands that write the policy, and create a login with it."""
+    names = list(policy_parts(desired, vault))
+    first = (
+        f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
+        for n, name in enumerate(names, 1)
+    )
+    login = login_command(desired, vault)
+    if not creds_rules(desired) or vault.custody is None:
+        return *first, login
+    return (
+        *first,
+        f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -",
+        token_role_command(vault),
+        login,
+    )
+
+
+def writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
+    """Return what the same commands write, in their order; with AppRole also its mount.
+
+    The roles of other methods are not included, since the configuration does not define who may use
+    them.
+    """
+    named = policies(desired, vault)
+    found = [VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in named.items()]
+    if vault.custody and creds_rules(desired):
+        found.append(_token_role(vault))
+    if isinstance(vault.auth, AppRole):
+        found.append(VaultWrite.of(f"sys/auth/{vault.auth.mount}", type="approle"))
+        fields = _login_fields(desired, vault)
+        found.append(VaultWrite.of(login_role(vault), **fields))
+    return tuple(found)
+
+
+_POLICIES = "sys/policies/acl/"
+
+
+def login_role(vault: VaultSettings) -> str:
+    """Return the API path of the role that the bridge logs in as; empty with a token's file."""
+    match vault.auth:
+        case AppRole(mount=mount):
+            return f"auth/{mount}/role/{vault.policy}"
+        case JwtLogin(role=role, mount=mount):
+            return f"auth/{mount}/role/{role}"
+        case CertLogin(role=role, mount=mount):
+            return f"auth/{mount}/certs/{role}"
+        case TokenFile():
+            return ""
+        case _:
+            assert_never(vault.auth)
+
+
+def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+    """Return the fields that the bridge's role needs with any method."""
+    # Each login of its own is a custody, which must not end.
+    lasting = bool(creds_rules(desired)) and vault.custody is None
+    return {
+        "token_policies": ",".join(policy_parts(desired, vault)),
+        "token_no_default_policy": "true",
+        "token_type": "service",
+        **({"token_period": "24h"} if lasting else {"token_ttl": "20m"}),
+        **(_secret_id_ttl(vault.auth) if isinstance(vault.auth, AppRole) else {}),
+    }
+
+
+def _secret_id_ttl(auth: AppRole) -> dict[str, str]:
+    seconds = int(-(-auth.secret_id_ttl // 1))  # rounded up, since 0 means no expiry
+    hours, rest = divmod(seconds, 3600)
+    return {"secret_id_ttl": f"{hours}h" if hours and not rest else f"{seconds}s"}
+
+
+def login_command(desired: Desired, vault: VaultSettings) -> str:
+    """Return the command that creates the bridge's role, or its token."""
+    fields = _login_fields(desired, vault)
+    match vault.auth:
+        case AppRole():
+            more = {}
+        case JwtLogin():
+            more = {"role_type": "jwt", "user_claim": "sub"}
+            more |= {"bound_audiences": "...", "bound_subject": "..."}
+        case CertLogin():
+            more = {"certificate": "@ca.pem"}
+        case TokenFile():
+            named = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
+            return f"vault token create {named} -no-default-policy -orphan -period=24h"
+        case _:
+            assert_never(vault.auth)
+    return VaultWrite.of(login_role(vault), **fields, **more).command

@@ -1,0 +1,110 @@
+"""Writes the shell script that sets up Vault for a configuration: `vault-bridge policy --commands`.
+
+It never takes a role away from another bridge: that one would lose its rights at its next login.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge import encode
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import NAME, AppRole, VaultSettings, name_in_vault
+from bridge.report.policy.hcl import NoPolicy
+from bridge.report.policy.rules import (
+    creds_rules,
+    custody_name,
+    login_command,
+    login_role,
+    policies,
+    token_role_command,
+)
+
+_BIND = """\
+# Where the bridge's machines have fixed addresses, bind the login to them: add
+# secret_id_bound_cidrs=10.0.0.0/24 token_bound_cidrs=10.0.0.0/24 to the next command."""
+
+_SPLIT = (
+    "The policy has several parts, and a token gets its policies at login. If the number of parts"
+    " has changed, restart the bridge; with a token file, put the new token there."
+)
+
+_GUARD = """\
+# Nothing is written where one of the roles gives other policies, as that of another bridge does.
+# `--force` as an argument of this script writes it all the same.
+check_role() {
+  has=$(vault read -field="$2" "$1" 2>/dev/null | tr -cs 'A-Za-z0-9_.-' ' ')
+  case " $has " in "  " | *" $3 "*) return 0 ;; esac
+  echo "$1 is there, and gives the policies: $has" >&2
+  echo "Nothing is written. If it is this bridge's, set vault.policy to its policy's name." >&2
+  echo "If it is another one's, name another role in the configuration, or none." >&2
+  exit 3
+}"""
+
+
+def script(desired: Desired, vault: VaultSettings) -> str:
+    """Return the script, for somebody to review and then run.
+
+    It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
+    the method if it is missing. It creates no secret id. Raises ``NoPolicy``.
+    """
+    named = policies(desired, vault)
+    roles = dict(_roles(desired, vault))
+    for path in roles:
+        if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
+            raise NoPolicy(
+                f"the role {encode.line(path)} has a control character in its name",
+                hint="correct `vault.auth.role` or `vault.custody.token_role`",
+            )
+    lines = [
+        "# Review these commands, then run them with `sh` as an administrator of Vault.",
+        f"# For the instance {desired.instance} they write",
+        *(f"#   the policy {name}" for name in named),
+        *(encode.comment(f"  the role {path}") for path in roles),
+        *former_name(desired.instance, vault),
+        "set -eu",
+    ]
+    if vault.namespace:
+        lines.append(f"export VAULT_NAMESPACE={encode.shell(vault.namespace)}")
+    if roles:
+        checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
+        lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
+    for name, hcl in named.items():
+        lines += ["", f"vault policy write {name} - <<'HCL'", f"{hcl}HCL"]
+    if vault.custody and creds_rules(desired):
+        lines += ["", token_role_command(vault)]
+    lines += _login(desired, vault)
+    if named.keys() - {vault.policy, custody_name(vault)}:
+        lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
+    return "\n".join(lines) + "\n"
+
+
+def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
+    """Yield the path of each role that is written, and its field with the policy in it."""
+    if vault.custody and creds_rules(desired):
+        place = f"auth/token/roles/{vault.custody.token_role}"
+        yield place, f"allowed_policies {custody_name(vault)}"
+    if login_role(vault):
+        yield login_role(vault), f"token_policies {vault.policy}"
+
+
+def _login(desired: Desired, vault: VaultSettings) -> Iterator[str]:
+    """Yield the commands for the role that the bridge logs in as."""
+    command, role = login_command(desired, vault), login_role(vault)
+    if not isinstance(vault.auth, AppRole):
+        yield from ("", *([_BIND] if role else []), command)
+        return
+    mount = vault.auth.mount
+    yield from ("", f"vault read {encode.shell(f'sys/auth/{mount}')} >/dev/null 2>&1 ||")
+    yield f"  vault auth enable -path={encode.shell(mount)} approle"
+    yield from ("", _BIND, command, "")
+    yield "# Then give the bridge its login, in the files or Docker secrets that it reads:"
+    yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")
+    yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
+
+
+def former_name(instance: str, vault: VaultSettings) -> Iterator[str]:
+    """Yield what to do for a bridge from before each instance had names of its own."""
+    if vault.policy == name_in_vault(instance) != NAME:
+        yield f"# If this bridge has the policy {NAME} so far, set `vault.policy: {NAME}` first:"
+        yield "# then the names stay."

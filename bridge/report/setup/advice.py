@@ -1,0 +1,134 @@
+"""Explains how a service's own settings affect its rolls. The bridge never changes them.
+
+If a spec has no value, the engine's defaults apply: ``stop-first``, and ``pause`` on failure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from bridge.model.swarm.service import STACK
+
+Json = Mapping[str, Any]
+
+
+def advice(
+    service: Json, image: Json | None, *, looked: bool = True, tasks: int = 0
+) -> Iterator[str]:
+    """Return what may interrupt the service during a roll, each with what to do about it.
+
+    Args:
+        service: As the engine lists it.
+        image: Its image, as the engine inspects it; None if this engine does not have it.
+        looked: Whether the image was inspected at all. If not, it may have a health check.
+        tasks: How many tasks it has, if it is a global service.
+    """
+    spec = service["Spec"]
+    update: Json = spec.get("UpdateConfig") or {}
+    start_first = update.get("Order") == "start-first"
+    tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
+    yield from _shared_data(spec, tasks)
+    # An UpdateConfig without Parallelism has 0, which means all tasks.
+    parallelism = update.get("Parallelism", 0) if update else 1
+    if tasks and not start_first and not 0 < parallelism < tasks:
+        yield f"not zero-downtime: {_downtime(spec, image, tasks, parallelism)}"
+    if looked:
+        yield from _health(spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first)
+    if update.get("FailureAction", "pause") == "pause":
+        yield (
+            "where no bridge runs, a roll that fails stays paused half-way, on both versions; with"
+            " `update_config: {failure_action: rollback}` Swarm rolls back by itself"
+        )
+    elif update.get("FailureAction") == "continue":
+        yield (
+            "a roll that fails may reach the last task before the bridge stops it; with"
+            " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself"
+        )
+
+
+def writable_mounts(spec: Json) -> list[Json]:
+    """Return the mounts of a service's spec in which its tasks can store data."""
+    mounts = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("Mounts") or ()
+    return [m for m in mounts if not m.get("ReadOnly") and m.get("Type") not in ("tmpfs", "npipe")]
+
+
+def _downtime(spec: Json, image: Json | None, tasks: int, parallelism: int) -> str:
+    """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
+    if tasks > 1:
+        return (
+            f"with `parallelism: {parallelism}` all {tasks} tasks stop at once; set"
+            " `update_config: {parallelism: 1}`"
+        )
+    why = "its one task stops before the next one starts"
+    volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
+    paths = [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
+    if paths:
+        return (
+            f"{why}; keep it that way, since it can write to {', '.join(paths)}, and choose the"
+            " time with `rollout.windows`"
+        )
+    replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
+    return f"{why}; give it {replica}`update_config: {{order: start-first}}`"
+
+
+def _shared_data(spec: Json, tasks: int) -> Iterator[str]:
+    """Yield the settings that let two tasks write to one volume or directory at once."""
+    risk = "which corrupts a database; unless the application is built for that,"
+    sections = {"UpdateConfig": "update_config", "RollbackConfig": "rollback_config"}
+    fixes = [
+        f"`{name}: {{order: stop-first}}`"
+        for key, name in sections.items()
+        if (spec.get(key) or {}).get("Order") == "start-first"
+    ]
+    if fixes and (paths := _shared_paths(spec, ".Task.ID", ".Task.Name")):
+        yield (
+            f"risk of data loss: with `start-first` the old and the new task both write to {paths},"
+            f" {risk} set {' and '.join(fixes)}"
+        )
+    limit = (spec["TaskTemplate"].get("Placement") or {}).get("MaxReplicas")
+    may_share_node = tasks > 1 and limit != 1 and "Replicated" in spec["Mode"]
+    if may_share_node and (paths := _shared_paths(spec, ".Task.")):
+        yield (
+            f"risk of data loss: replicas on one node all write to {paths}, {risk} run one replica"
+        )
+
+
+def _shared_paths(spec: Json, *placeholders: str) -> str:
+    """Name the writable mounts that tasks share.
+
+    An anonymous volume belongs to one task, as does a source with one of the placeholders. A socket
+    holds no data.
+    """
+    return ", ".join(
+        mount["Target"]
+        for mount in writable_mounts(spec)
+        if (source := mount.get("Source")) and not source.endswith(".sock")
+        if not any(placeholder in source for placeholder in placeholders)
+    )
+
+
+def _health(container: Json, image: Json | None, start_first: bool) -> Iterator[str]:
+    test = (container.get("Healthcheck") or {}).get("Test") or []
+    if not test and image is not None:
+        test = ((image.get("Config") or {}).get("Healthcheck") or {}).get("Test") or []
+    if test and test[0] != "NONE":
+        return
+    where = "its spec has none, and its image is not on this node" if image is None else "none"
+    after = "the old task is stopped as soon as the new process has started, ready or not"
+    if not start_first:
+        after = "the next task is stopped as soon as this one's process has started, ready or not"
+    yield f"no health check ({where}): {after}; give it a `healthcheck`"
+
+
+def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...]]:
+    """Return the stack that deployed a service, and which of these secrets the service refers to.
+
+    The name is empty if no stack deployed it. The content of the stack's file is not known, but its
+    next deploy will write these references again.
+    """
+    spec = service["Spec"]
+    stack = (spec.get("Labels") or {}).get(STACK, "")
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    found = (ref["SecretName"] for ref in container.get("Secrets") or ())
+    return stack, tuple(name for name in found if name in names)

@@ -1,0 +1,65 @@
+"""Prints the findings of ``check``: what is wrong, where, and what to do."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+
+from rich.console import Console
+from rich.text import Text
+
+from bridge import encode
+from bridge.model.reporting.findings import Finding, Level, lacks_rights
+from bridge.report.terminal.colours import FAILED, HELD
+from bridge.report.terminal.rows import counted, wrapped
+
+_STYLES = {Level.OK: "", Level.NOTE: "", Level.WARNING: HELD, Level.ERROR: FAILED}
+
+_TO_GRANT = (
+    "The policy in Vault does not fit this configuration: `vault-bridge policy --commands` prints a"
+    " script that updates it. Review the script, and run it as an administrator of Vault."
+)
+
+_WIDTH = 9
+"""Width of the column with the level."""
+
+
+def print_findings(findings: Iterable[Finding], console: Console) -> None:
+    """Print the findings, errors last, and then how many there are.
+
+    Lines are wrapped only on a terminal. Text to copy, such as a line of a policy, has its own line
+    and is never wrapped. Commands between backticks are not broken.
+    """
+    findings = sorted(findings, key=lambda finding: list(Level).index(finding.level))
+    for finding in findings:
+        head, *verbatim = map(encode.line, re.split(r"\n(?= )", finding.message))
+        place = (
+            "{}:{}: ".format(*finding.place) if finding.place and finding.level != Level.OK else ""
+        )
+        words = encode.line(f"{place}{finding.where}: {head}")
+        first, *rest = wrapped(words, console.width - _WIDTH) if console.is_terminal else [words]
+        gap = " " * (_WIDTH - len(finding.level))
+        _print(Text.assemble((finding.level, _STYLES[finding.level]), gap, first), console)
+        for each in rest:
+            _print(Text(f"{'':<{_WIDTH}}{each}"), console)
+        for each in verbatim:
+            _print(Text(each.strip()), console)
+    if any(map(lacks_rights, findings)):
+        lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
+        _print(Text("\n" + "\n".join(lines)), console)
+    _print(Text(f"\n{in_sum(findings)}", style="bold"), console)
+
+
+def _print(line: Text, console: Console) -> None:
+    console.print(line, soft_wrap=True)
+
+
+def in_sum(findings: Iterable[Finding]) -> str:
+    """Return how many notes, warnings and errors there are."""
+    counts = Counter(finding.level for finding in findings)
+    told = [counted(counts[level], level) for level in (Level.ERROR, Level.WARNING, Level.NOTE)]
+    found = [words for words in told if not words.startswith("0 ")]
+    if not counts[Level.ERROR] and not counts[Level.WARNING]:
+        return ", ".join(["No errors and no warnings", *found]) + "."
+    return ", ".join(found) + "."

@@ -1,0 +1,158 @@
+"""Turns the external secrets that a stack's services use into entries of a configuration."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from dataclasses import field as made_by
+from typing import Any
+
+from bridge.errors import ConfigError, Problem
+from bridge.model.swarm.file_fields import read_mode, read_owner
+from bridge.model.swarm.service import short_target
+from bridge.model.versions.names import MAX_NAME, is_hand_made
+from bridge.report.setup.first_config import FirstSecret
+from bridge.report.setup.stack_file import Stack, StackReference, StackSecret, resolved
+
+_VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
+_DOCKER_NAME = re.compile(r"(?=.{1,64}\Z)[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", re.ASCII)
+
+
+@dataclass(slots=True)
+class Converted:
+    """The section ``secrets`` of a configuration, and all that the user must know about it.
+
+    Attributes:
+        not_external, unused: Keys of the secrets that are left out.
+    """
+
+    secrets: dict[str, dict[str, Any]] = made_by(default_factory=dict)
+    notes: list[Problem] = made_by(default_factory=list)
+    not_external: tuple[str, ...] = ()
+    unused: tuple[str, ...] = ()
+
+
+def convert(stack: Stack, mount: str, path: str, field: str) -> Converted:
+    """Return one entry for each external Docker secret that a service uses.
+
+    Args:
+        path: Path in KV, with ``{stack}`` and ``{name}``.
+        field: Field of the path; empty for all of them.
+
+    Raises:
+        ConfigError: A secret is not declared, or its name cannot be determined.
+    """
+    used = {key: secret for key, secret in stack.used().items() if secret.external}
+    result = Converted(
+        notes=list(stack.notes),
+        not_external=tuple(key for key, each in stack.secrets.items() if not each.external),
+        unused=tuple(
+            key for key, each in stack.secrets.items() if each.external and key not in used
+        ),
+    )
+    names = _names(used.values(), result.notes)
+    for name, short in _without_prefix(names.values(), f"{stack.name}_").items():
+        kv = {"mount": mount, "path": path.format(stack=stack.name, name=short)}
+        result.secrets[name] = (
+            {"kv": kv | {"field": field}} if field else {"kv": kv, "format": "json"}
+        )
+    for key, secret in used.items():
+        _add_other_names(result.secrets, names[secret.name], stack.name, key, secret)
+    for service, references in stack.services.items():
+        for each in references:
+            if each.key in used:
+                services = result.secrets[names[used[each.key].name]].setdefault("services", {})
+                _add_file(services, f"{stack.name}_{service}", _file(each, result.notes))
+    return result
+
+
+def _names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, str]:
+    """Return the bridge's name for each Docker secret. No two Docker secrets get the same."""
+    by_name = {secret.name: secret for secret in secrets}
+    stems = {name: _stem(secret) for name, secret in by_name.items()}
+    claims = Counter(each for name, stem in stems.items() for each in {name.lower(), stem.lower()})
+    names: dict[str, str] = {}
+    for docker_name, secret in by_name.items():
+        name, note = stems[docker_name], ""
+        if claims[name.lower()] > 1 and name != docker_name:
+            note = f"it stays a secret of its own, since another one would be {name} too"
+            name = resolved(docker_name, secret.locate)
+        elif name != secret.known_name() and not is_hand_made(name, docker_name):
+            note = "the number is taken for its version; if it is none, rename the entry"
+        if len(name) > MAX_NAME:
+            digest = hashlib.sha256(name.encode()).hexdigest()[:6]
+            name = f"{name[: MAX_NAME - len(digest) - 1]}-{digest}"
+            note = f"a name has at most {MAX_NAME} characters, to leave room for the version"
+        if note:
+            notes.append(secret.locate(f"the entry for {docker_name} is {name}: {note}"))
+        names[docker_name] = name
+    return names
+
+
+def _stem(secret: StackSecret) -> str:
+    """Return a Docker secret's name without its version."""
+    name = secret.known_name()
+    if not _DOCKER_NAME.fullmatch(name):
+        raise ConfigError((secret.locate(f"{name!r} cannot be the name of a Docker secret"),))
+    return _VERSION.sub("", name) if name == secret.name else name
+
+
+def _without_prefix(names: Iterable[str], prefix: str) -> dict[str, str]:
+    """Return each name without the stack's prefix, unless two would then share a path in Vault."""
+    short = {name: name.removeprefix(prefix) for name in names}
+    return {name: name if each in short else each for name, each in short.items()}
+
+
+def _add_other_names(
+    entries: Mapping[str, dict[str, Any]], name: str, stack: str, key: str, secret: StackSecret
+) -> None:
+    if key != name:
+        entries[name].setdefault("stack_keys", {stack: []})[stack].append(key)
+    if secret.name != secret.known_name() and secret.name.startswith(f"{name}_"):
+        return  # `NAME_v${VERSION}`
+    if not is_hand_made(name, secret.name):
+        entries[name]["adopt_names"] = [resolved(secret.name, secret.locate)]
+
+
+def _file(reference: StackReference, notes: list[Problem]) -> dict[str, str]:
+    file = dict(reference.file)
+    if "." in resolved(file["target"], reference.locate).split("/"):
+        file["target"] = short_target(file["target"])
+    for key, read in (("uid", read_owner), ("gid", read_owner), ("mode", read_mode)):
+        try:
+            if key in file:
+                read(file[key])
+        except ValueError:
+            message = f"`{key}: {file.pop(key)}` is left out: the service keeps the {key} it has"
+            notes.append(reference.locate(message))
+    return file
+
+
+def _add_file(services: dict[str, Any], service: str, file: dict[str, str]) -> None:
+    if service not in services:
+        services[service] = file
+    elif isinstance(services[service], list):
+        services[service].append(file)
+    else:
+        services[service] = [services[service], file]
+
+
+def secrets_of(
+    compose: Mapping[str, Any], stack: str, path: str, field: str
+) -> tuple[tuple[FirstSecret, ...], tuple[str, ...], tuple[str, ...]]:
+    """Return the secrets of one file, and the keys that are not external and that are unused.
+
+    A ``FirstSecret`` holds only the last target of each service; ``convert`` returns all.
+    """
+    whole = Stack()
+    whole.add(compose, lambda key, message: Problem(stack, 0, ".".join(map(str, key)), message), {})
+    whole.name = stack
+    result = convert(whole, "", path, field)
+    secrets = []
+    for name, entry in result.secrets.items():
+        files = {s: f[-1] if isinstance(f, list) else f for s, f in entry["services"].items()}
+        secrets.append(FirstSecret(name, entry["kv"]["path"], field, tuple(files), files))
+    return tuple(secrets), result.not_external, result.unused

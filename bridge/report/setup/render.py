@@ -1,0 +1,123 @@
+"""Writes the names of the current versions for a stack file.
+
+``docker stack deploy`` writes every service as its file defines it. A file that names
+``db_password_v1`` sends the services back to that version. So each deploy
+takes the current one from here, as an override file or as variables.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from bridge.encode.yaml import dump_compose
+from bridge.errors import BridgeError, Exit
+from bridge.model.configuration.desired import Desired
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+
+OWN_VERSION = "3.9"
+"""The value of ``version`` in the bridge's own stack: only files with the same value are merged."""
+
+
+class AmbiguousVariable(BridgeError):
+    """The names of two secrets result in the same variable."""
+
+    exit_code = Exit.USAGE
+
+
+@dataclass(frozen=True, slots=True)
+class Names:
+    """The Docker secret that each configured secret should be now.
+
+    Attributes:
+        absent: Secrets without a mirrored version, for which there is no name yet.
+    """
+
+    current: dict[str, SecretVersion]
+    absent: tuple[str, ...]
+
+    def by_key(self, keys: Mapping[str, str]) -> Names:
+        """Return the secrets of one stack under its keys, given the secret's name for each key."""
+        current = {key: self.current[name] for key, name in keys.items() if name in self.current}
+        needed = set(keys.values())
+        return Names(current, tuple(name for name in self.absent if name in needed))
+
+
+def current_names(desired: Desired, swarm: SwarmView) -> Names:
+    """Return the newest versions that are neither set aside for a service nor ended."""
+    found: dict[str, SecretVersion] = {}
+    for secret in desired.secrets:
+        own = swarm.mirrors_of(desired.instance, secret.name)
+        usable = (m for m in own if m.identity.source == secret.source and not m.asides)
+        newest = next((m for m in usable if not (m.leased and m.leased.over)), None)
+        if newest:
+            found[secret.name] = newest
+    absent = tuple(secret.name for secret in desired.secrets if secret.name not in found)
+    return Names(found, absent)
+
+
+def override(names: Names, compose_version: str = "") -> str:
+    """Return a Compose file with the current Docker secret for each key below ``secrets``.
+
+    Args:
+        compose_version: The value of ``version`` in the stack's file: ``docker stack deploy`` only
+            merges files with the same value, and old versions of it require one.
+    """
+    nested = re.fullmatch(r"3\.[0-4]", compose_version)  # `name` came with 3.5
+    secrets: dict[str, object] = {}
+    for key, mirror in names.current.items():
+        name = {"name": mirror.docker_name}
+        secrets[key] = {"external": name} if nested else {"external": True, **name}
+    version = {"version": compose_version} if compose_version else {}
+    return dump_compose({**version, "secrets": secrets})
+
+
+def own_configs(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
+    """Return a Compose file with names for the Docker configs of the bridge's own stack.
+
+    A Docker config never changes, so new content needs a new name. Unchanged content keeps its
+    name, and no service restarts. Each is named with its file, since the Docker client does not
+    take that from the stack's own file then.
+
+    Args:
+        files: Name and content of the file for each Docker config: ``bridge``, the configuration,
+            and ``proxy``, the proxy's rules. They are beside the stack's own file.
+    """
+    start = "vault-bridge_" if instance == "default" else f"vault-bridge_{instance}_"
+    configs = {}
+    for key, (file, content) in files.items():
+        what = "config" if key == "bridge" else key
+        digest = hashlib.sha256(content).hexdigest()[:12]
+        configs[key] = {"file": f"./{file}", "name": f"{start}{what}_{digest}"}
+    return dump_compose({"version": OWN_VERSION, "configs": configs})
+
+
+def variables(names: Names) -> str:
+    """Return ``DB_PASSWORD_VERSION=7`` lines, for ``name: db_password_v${DB_PASSWORD_VERSION:?}``.
+
+    An adopted Docker secret may have a name that no variable can express until the next version. A
+    comment names such secrets.
+
+    Raises:
+        AmbiguousVariable: Two names differ only in characters that a variable's name cannot
+            contain.
+    """
+    taken: dict[str, str] = {}
+    lines: list[str] = []
+    for name, mirror in names.current.items():
+        variable = re.sub(r"\W", "_", f"{name}_VERSION").upper()
+        variable = f"_{variable}" if variable[0].isdigit() else variable
+        if taken.setdefault(variable, name) != name:
+            raise AmbiguousVariable(
+                f"{taken[variable]} and {name} would both be ${variable}",
+                hint="use the override file, which `vault-bridge render` prints",
+            )
+        plain, _, version = mirror.docker_name.partition(f"{name}_v")
+        if plain or not version:
+            lines.append(f"# {variable}: only the override file can name {mirror.docker_name}")
+            continue
+        lines.append(f"{variable}={version}")
+    return "".join(f"{line}\n" for line in lines)

@@ -1,0 +1,12 @@
+"""The output of ``status`` and ``plan``."""
+
+from bridge.report.status.table import (
+    age,
+    lease_words,
+    print_status,
+    status_json,
+    tasks_of,
+    words_of,
+)
+
+__all__ = ["age", "lease_words", "print_status", "status_json", "tasks_of", "words_of"]

@@ -1,0 +1,61 @@
+"""Computes a command's exit code from a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from bridge.errors import Exit
+from bridge.model.cycle.changes import Forecast
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import VAULT_AWAY, Reason, State
+
+
+def exit_code(found: Plan | Forecast) -> Exit:
+    """Return the exit code for what is held and what has failed: the highest that applies."""
+    if isinstance(found, Forecast):
+        return _highest(found.holds, (service for _, service in found.failed))
+    holds = (hold for hold in found.holds if not hold.waits)
+    services = (service for condition in found.conditions for service in condition.services)
+    return _highest(holds, (service for service in services if service.state == State.DEGRADED))
+
+
+def _highest(held: Iterable[Hold], failed: Iterable[ServiceCondition]) -> Exit:
+    codes = [Exit.DONE]
+    away = VAULT_AWAY | {Reason.DATABASE_UNREACHABLE}
+    codes += [Exit.UNREACHABLE if hold.reason in away else Exit.HELD for hold in held]
+    codes += [
+        Exit.ROLL_FAILED if service.reason == Reason.ROLL_FAILED else Exit.HELD
+        for service in failed
+    ]
+    return max(codes)
+
+
+def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
+    """Return the part of a plan that shows how a command ended which ``--wait`` has followed.
+
+    1. It is about one secret, and what concerns all. Vault was not asked, so it is not judged. What
+       an operator has set aside was asked for: a rollback goes on after ``resume`` ended a pause.
+    2. After a rollback only services count that did not go back: what is wrong with newer versions
+       does not matter.
+
+    Args:
+        name: Name of the secret; empty for all.
+        back: Whether the command was ``rollback``.
+    """
+    conditions = tuple(c for c in plan.conditions if name in ("", c.name))
+    names = {"", *(condition.name for condition in conditions)}
+    passed = VAULT_AWAY | {Reason.SET_ASIDE, Reason.DATABASE_UNREACHABLE}
+    holds = tuple(h for h in plan.holds if h.secret in names and h.reason not in passed)  # 1
+    if back:  # 2
+        holds = tuple(h for h in holds if h.service)
+        conditions = tuple(map(_not_back, conditions))
+    return replace(plan, conditions=conditions, holds=holds)
+
+
+def _not_back(condition: Condition) -> Condition:
+    """Return a condition with those services alone that did not follow a rollback."""
+    services = (s for s in condition.services if s.state in (State.HELD, State.DEGRADED))
+    left = tuple(service for service in services if service.reason != Reason.SET_ASIDE)
+    return replace(condition, services=left, message="")

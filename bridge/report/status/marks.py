@@ -1,0 +1,92 @@
+"""Lists the marks on a secret in the swarm: who wanted what and why, and what the bridge found.
+
+The status page and `status NAME` show the same list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from bridge.model.stored.marks import By
+from bridge.model.stored.requests import pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import known_moment, timestamp
+
+
+@dataclass(frozen=True, slots=True)
+class Mark:
+    """What an operator or the bridge has noted about a secret.
+
+    Attributes:
+        at: When, seconds since the epoch; None if it is not known.
+    """
+
+    what: str
+    at: float | None
+    why: str
+
+    def __str__(self) -> str:
+        when = f" ({timestamp(self.at)})" if self.at is not None else ""
+        return f"{self.what}{when}" + (f": {self.why}" if self.why else "")
+
+
+_BY = {
+    By.FAILURE: "set aside: it failed",
+    By.SUSPECT: "suspect: it failed together with another version",
+    By.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
+    By.OPERATOR: "set aside by an operator",
+    By.RESTORE: "set aside: Vault was restored from a snapshot of before it",
+}
+
+
+def marks_of(name: str, mirrors: Iterable[SecretVersion], swarm: SwarmView) -> tuple[Mark, ...]:
+    """Return the marks of one secret: operators' first, then those of its versions."""
+    return (*_operators(name, swarm), *_versions(mirrors, swarm))
+
+
+def _operators(name: str, swarm: SwarmView) -> Iterator[Mark]:
+    if pause := pause_of(swarm.pauses, name):
+        scope = "all secrets" if "" in swarm.pauses else "this secret"
+        yield Mark(f"{_who(pause.by)}: pause of {scope}", known_moment(pause.at), pause.why)
+    if verdict := swarm.verdicts.get(name):
+        what = f"v{verdict.identity.version} is refused ({verdict.reason})"
+        yield Mark(what, None, verdict.message)
+    if wish := swarm.wishes.get(name):
+        for each in (wish, *wish.then):
+            yield Mark(f"{_who(each.by)}: {each.text}", known_moment(each.at), each.why)
+        if wish.refused:
+            yield Mark(f"Refused: {wish.do}", None, wish.refused)
+    if approval := swarm.approvals.get(name):
+        what = f"{_who(approval.by)}: approve v{approval.version}"
+        yield Mark(what, known_moment(approval.at), approval.why)
+    if fields := swarm.fields.get(name):
+        yield Mark(f"{_who(fields.by)}: apply file fields", known_moment(fields.at), fields.refused)
+    if refusal := swarm.refusals.get(name):
+        what = f"Refused by a server: {refusal.reason}"
+        yield Mark(what, known_moment(refusal.at), refusal.message)
+
+
+def _who(name: str) -> str:
+    return f"Operator {name}" if name else "Operator"
+
+
+def _versions(mirrors: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Mark]:
+    for mirror in mirrors:
+        version = f"v{mirror.identity.version}"
+        if (asked := mirror.asked) and "" not in mirror.asides:
+            what = f"{_who(asked.by)}: {asked.do} of {version}, which services follow"
+            yield Mark(what, known_moment(asked.at), asked.why)
+        for service_id, aside in mirror.asides.items():
+            place = f"{version} on {_name(service_id, swarm)}" if service_id else version
+            yield Mark(f"{place} {_BY[aside.by]}", known_moment(aside.at), aside.why)
+        for service_id, block in mirror.blocks.items():
+            tries = f", tried {block.tries} times" if block.tries > 1 else ""
+            what = f"{version} on {_name(service_id, swarm)} is blocked ({block.reason}{tries})"
+            yield Mark(what, known_moment(block.at), block.why)
+
+
+def _name(service_id: str, swarm: SwarmView) -> str:
+    service = swarm.service_by_id.get(service_id)
+    return service.name if service else service_id

@@ -1,0 +1,108 @@
+"""Reports which bridge leads, and where what is shown about Vault comes from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from rich.console import Console
+from rich.text import Text
+
+from bridge.keys.durations import duration_text
+from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.snapshot import Told
+from bridge.model.text.times import largest_unit, timestamp
+
+
+def leader_json(holder: Holder | None) -> dict[str, Any] | None:
+    """Return which bridge leads, or was the last to lead; None if there is none."""
+    if holder is None:
+        return None
+    period = holder.watch_period or None
+    found = {"host": holder.host, "renewed": holder.at, "watch_period": period}
+    return {**found, "ended": holder.ended}
+
+
+def has_leases(conditions: Iterable[Condition]) -> bool:
+    """Return whether there are leases that a bridge must renew."""
+    return any(not lease.static for condition in conditions for lease in condition.leases)
+
+
+def print_leader(
+    holder: Holder | None, console: Console, now: float, *, leased: bool = False, asked: bool = True
+) -> None:
+    """Print below the table which bridge rotates, and where the data comes from.
+
+    Args:
+        leased: Whether there are leases that a bridge must renew.
+        asked: Whether Vault was asked.
+    """
+    end = ""
+    if leased:
+        nobody = "Otherwise nobody" if holder and holder.ended else "Nobody"
+        end = (
+            f" {nobody} renews the leases, so these credentials will expire:"
+            " start `vault-bridge run`."
+        )
+    if not asked and not (holder and holder.leads(now)):
+        end += " This is what the swarm shows; `status --vault` asks Vault itself."
+    if holder is None:
+        console.print(Text(f"\nNo bridge is running.{end}", style="bold"))
+        return
+    beat = f"last heartbeat {largest_unit(holder.age(now))} ago"
+    if not holder.leads(now):
+        words = f"\nNo bridge is running: the bridge on {holder.host} was last seen at {holder.at}."
+        if holder.ended:
+            words = f"\nNo bridge leads: the bridge on {holder.host} has exited ({beat})."
+            words += " Another one takes over, if one runs."
+        console.print(Text(words + end, style="bold"))
+    else:
+        every = duration_text(round(holder.watch_period, 1)) if holder.watch_period else ""
+        watches = f", and looks at each path in Vault every {every}" if every else ""
+        words = "" if asked else " This is what it knows; `status --vault` asks Vault itself."
+        console.print(Text(f"\nThe bridge on {holder.host} leads ({beat}){watches}.{words}"))
+
+
+def view_json(seen: Told | None, *, asked: bool = True) -> dict[str, Any]:
+    """Return the origin of what is shown about Vault, and the time of its oldest part.
+
+    Args:
+        seen: What a bridge that runs here reported; None if none did.
+        asked: Whether Vault was asked instead; otherwise the data comes from the swarm.
+    """
+    if seen is None:
+        return {"from": "vault" if asked else "swarm", "as_of": None}
+    return {"from": "bridge", "as_of": timestamp(seen.oldest)}
+
+
+def print_view(seen: Told | None, console: Console, now: float, *, command: str = "plan") -> None:
+    """Print that the data about Vault comes from a bridge that runs here, and how old it is."""
+    if seen is None:
+        return
+    besides = f", and Vault was asked for {seen.asked} more" if seen.asked else ""
+    words = (
+        f"Vault's state is from the bridge running here, {largest_unit(now - seen.oldest)}"
+        f" old at most{besides}; `{command} --vault` asks Vault itself."
+    )
+    console.print(Text(words))
+
+
+CREDENTIAL_SOON = 7 * 86400.0
+"""Seconds before the end of the bridge's own credential from which it is shown as a warning."""
+
+
+def credential_json(ends: float | None) -> dict[str, Any]:
+    """Return when the bridge's own credential for Vault ends; None if that is not known."""
+    return {"ends": None if ends is None else timestamp(ends)}
+
+
+def print_credential(ends: float | None, console: Console, now: float) -> None:
+    """Print when the bridge's own credential for Vault ends, if that is known."""
+    if ends is None:
+        return
+    words = (
+        f"The bridge's secret id for Vault expires at {timestamp(ends)},"
+        f" in {largest_unit(ends - now)}."
+    )
+    console.print(Text(words, style="bold" if ends - now < CREDENTIAL_SOON else ""))

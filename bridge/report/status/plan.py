@@ -1,0 +1,352 @@
+"""Writes a plan for a terminal, for a merge request, and for programs."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from rich.console import Console
+
+from bridge.decide.forecast import is_change
+from bridge.encode import markdown, markdown_code
+from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.actions import Action
+from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
+from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import State
+from bridge.report.remedies import remedy
+from bridge.report.terminal.colours import DONE, FAILED, HELD, ROLLING
+from bridge.report.terminal.rows import Row, counted, few, print_rows, print_words
+
+MANY = 20
+"""Most rolls that a plan lists one by one; more are counted by secret and stack."""
+
+_MARKS = {
+    ChangeKind.CREATE: ("+", DONE),
+    ChangeKind.ROLL: ("~", ROLLING),
+    ChangeKind.REMOVE: ("-", ""),
+    ChangeKind.END: ("-", ""),
+}
+
+
+# --- words ----------------------------------------------------------------------------------------
+
+
+def summary(forecast: Forecast) -> str:
+    """Return the counts in words: ``1 to create, 2 to roll, 1 held``."""
+    counts = forecast.counts
+    words = {
+        "create": "to create",
+        "roll": "to roll",
+        "end": "to revoke",
+        "remove": "to remove",
+        "under_way": "under way",
+        "held": "held",
+        "failed": "failed",
+    }
+    return ", ".join(f"{counts[key]} {said}" for key, said in words.items() if counts[key])
+
+
+def unverified(forecast: Forecast) -> str:
+    """Return how many contents nobody has verified yet; empty if there are none."""
+    count = forecast.counts["unverified"]
+    if not count:
+        return ""
+    what = "1 content is" if count == 1 else f"{count} contents are"
+    return (
+        f"{what} unverified: a plan reads no value. `vault-bridge check --values` reads each once"
+        " and reports whether its fields and its format are right."
+    )
+
+
+def in_turn(forecast: Forecast, max_in_flight: int) -> str:
+    """Return how many services are rolled at once; empty if all are."""
+    if forecast.counts["roll"] <= max_in_flight:
+        return ""
+    at_once = counted(max_in_flight, "service")
+    return f"At most {at_once} at a time: the next one waits until one has converged, not baked."
+
+
+def in_waves(forecast: Forecast) -> str:
+    """Return how waves follow one another; empty if there are none."""
+    if not any(change.wave for change in forecast.changes):
+        return ""
+    return "Each wave begins when the version is good for the one before."
+
+
+def _nothing(forecast: Forecast) -> str:
+    """Return the last line of a plan without changes."""
+    if summary(forecast):
+        return f"No changes: {summary(forecast)}."
+    if forecast.notices or any(c.state != State.SYNCED for c in forecast.conditions):
+        return "No changes."
+    secrets = len(forecast.conditions)
+    services = {s.name for c in forecast.conditions for s in c.services}
+    if not secrets:
+        return "No changes. The configuration has no secrets."
+    ready = f"{counted(secrets, 'secret')} and {counted(len(services), 'service')}"
+    return f"No changes. {ready} are up to date."
+
+
+# --- on a terminal --------------------------------------------------------------------------------
+
+
+def print_plan(
+    plan: Plan, forecast: Forecast, console: Console, *, max_in_flight: int, verbose: bool = False
+) -> None:
+    """Print what will be done, what is held and why, and last the counts.
+
+    Args:
+        max_in_flight: Most services that are rolled at once.
+        verbose: Also print the bridge's own marks and renewals, a reason for each change, and every
+            service instead of counts.
+    """
+    rows = [
+        *_change_rows(forecast.changes, verbose=verbose),
+        *_service_rows(forecast.under_way, forecast, "…"),
+        *_waiting_rows(forecast),
+        *_held_rows(forecast.holds, verbose=verbose),
+        *_service_rows(forecast.failed, forecast, "x", FAILED),
+        *_notice_rows(forecast),
+    ]
+    print_rows(rows, console)
+    if verbose:
+        print_rows(_marks(plan), console)
+    counts = forecast.counts
+    if not any(counts.values()):
+        _say("", console, after=bool(forecast.notices))
+        _say(_nothing(forecast), console)
+        return
+    _say("", console, after=True)
+    head = "Plan" if forecast.changes else "No changes"
+    _say(f"{head}: {summary(forecast)}.", console, style="bold")
+    for line in (in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast)):
+        _say(line, console, after=False)
+
+
+def _say(line: str, console: Console, *, style: str = "", after: bool = False) -> None:
+    if line or after:
+        print_words(line, console, style=style)
+
+
+def _change_rows(changes: Iterable[Change], *, verbose: bool) -> Iterator[Row]:
+    changes = list(changes)
+    rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
+    summed = len(rolls) > MANY and not verbose
+    done = False
+    for change in changes:
+        mark, style = _MARKS[change.kind]
+        if change.kind == ChangeKind.ROLL and summed:
+            if not done:
+                yield from _summed_rows(rolls)
+            done = True
+            continue
+        words = change.summary
+        if change.kind == ChangeKind.CREATE and not change.verified:
+            words += ", content unverified"
+        if change.wave:
+            words += f", wave {change.wave}"
+        words += _who_asked(change.moves, verbose=verbose)
+        yield Row(mark, change.name, words, style)
+        if verbose:
+            yield Row(" ", "", f"{change.reason}: {change.why}")
+
+
+def _who_asked(moves: Sequence[Move], *, verbose: bool) -> str:
+    """Return who asked for the moves of a service; the configuration is only named if verbose."""
+    told = [move for move in moves if verbose or move.asked_by != AskedBy.FILE]
+    if not told:
+        return ""
+    if len({move.asked_by for move in moves}) == 1:
+        return f" ({_ASKED[told[0].asked_by]})"
+    return f" ({', '.join(f'{move.secret} {_ASKED[move.asked_by]}' for move in told)})"
+
+
+_ASKED = {
+    AskedBy.FILE: "by the configuration",
+    AskedBy.LABEL: "by label",
+    AskedBy.REFERENCE: "by reference",
+}
+
+
+def _summed_rows(rolls: Iterable[Change]) -> Iterator[Row]:
+    """Yield a line for each move that services have in common, with their number in each stack."""
+    found: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    for change in rolls:
+        for move in change.moves:
+            wave = f", wave {change.wave}" if change.wave else ""
+            found[move.summary + wave][change.stack] += 1
+    mark, style = _MARKS[ChangeKind.ROLL]
+    for moves, stacks in found.items():
+        listed = ", ".join(f"{name or 'no stack'} {n}" for name, n in stacks.most_common())
+        yield Row(mark, counted(stacks.total(), "service"), f"{moves} ({listed})", style)
+
+
+def _service_rows(
+    found: Iterable[tuple[str, ServiceCondition]],
+    forecast: Forecast,
+    mark: str = "",
+    style: str = "",
+) -> Iterator[Row]:
+    """Yield a line for each service, and below it what to do."""
+    kinds = {condition.name: condition.kind for condition in forecast.conditions}
+    for secret, service in found:
+        words = f"{secret}: {service.reason}: {service.message}".rstrip(": ")
+        yield Row(mark, service.name, words, style)
+        to_do = remedy(service.reason, secret, service.name, kind=kinds.get(secret, ""))
+        if to_do and service.state == State.DEGRADED:
+            yield Row(" ", "", f"To do: {to_do}")
+
+
+def _waiting_rows(forecast: Forecast) -> Iterator[Row]:
+    for condition in forecast.waiting:
+        words = f"{condition.reason}: {condition.message}".rstrip(": ")
+        yield Row("…", condition.name, words)
+
+
+def _held_rows(holds: Iterable[Hold], *, verbose: bool) -> Iterator[Row]:
+    """Yield a row for each hold; unless verbose, secrets with the same cause share one."""
+    found: dict[tuple[str, ...], list[Hold]] = {}
+    for hold in holds:
+        own = (hold.secret, hold.service) if verbose or hold.service else ()
+        found.setdefault((hold.reason, hold.message, *own), []).append(hold)
+    for alike in found.values():
+        yield _hold_row(alike, "!", HELD)
+
+
+def _notice_rows(forecast: Forecast) -> Iterator[Row]:
+    return (_hold_row([notice], "i") for notice in forecast.notices)
+
+
+def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> Row:
+    """Return the row of one hold, or of several on secrets with the same cause."""
+    hold, names = holds[0], [hold.secret for hold in holds]
+    words = f"{hold.reason}: {hold.message}"
+    if len(holds) > 1:
+        return Row(mark, counted(len(names), "secret"), f"{words} ({few(names)})", style)
+    if hold.service:
+        return Row(mark, hold.service, f"{hold.secret}: {words}", style)
+    return Row(mark, hold.secret or "all secrets", words, style)
+
+
+def _marks(plan: Plan) -> Iterator[Row]:
+    """Yield what the bridge notes for itself, which no service sees."""
+    for action in _actions(plan):
+        if not is_change(action):
+            yield Row(".", action.summary, f"{action.reason}", "dim")
+
+
+def _actions(plan: Plan) -> Iterator[Action]:
+    return (action for chain in plan.chains for action in chain)
+
+
+# --- in a merge request ---------------------------------------------------------------------------
+
+
+def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
+    """Return the plan for a comment on a merge request."""
+    lines = [f"### vault-bridge plan: {summary(forecast) or 'no changes'}", ""]
+    if forecast.changes:
+        lines += ["| | what | change | why |", "| --- | --- | --- | --- |"]
+    for row, why in _markdown_rows(forecast.changes):
+        lines.append(f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |")
+    lines += [""] if forecast.changes else []
+    for title, found in (
+        ("Under way", (*_service_rows(forecast.under_way, forecast), *_waiting_rows(forecast))),
+        ("Held", _held_rows(forecast.holds, verbose=False)),
+        ("Failed", _service_rows(forecast.failed, forecast)),
+        ("To know", _notice_rows(forecast)),
+    ):
+        rows = [row for row in found if row.name]
+        lines += [f"**{title}**", ""] if rows else []
+        lines += [f"- {markdown_code(row.name)}: {markdown(row.words)}" for row in rows]
+        lines += [""] if rows else []
+    more = [in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast)]
+    lines += [line for line in more if line] or ([] if forecast.changes else [_nothing(forecast)])
+    return "\n".join(lines).rstrip("\n") + "\n"
+
+
+def _markdown_rows(changes: Iterable[Change]) -> Iterator[tuple[Row, str]]:
+    changes = list(changes)
+    rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
+    if len(rolls) > MANY:
+        changes = [change for change in changes if change.kind != ChangeKind.ROLL]
+    whys = {change.name: str(change.reason) for change in changes}
+    for row in _change_rows(changes, verbose=False):
+        yield row, whys.get(row.name, "")
+    if len(rolls) > MANY:
+        for row in _summed_rows(rolls):
+            yield row, str(rolls[0].reason)
+
+
+# --- for programs ---------------------------------------------------------------------------------
+
+
+def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
+    """Return the documented shape of ``plan --json``."""
+    return {
+        "actions": [
+            {
+                "action": type(action).__name__,
+                "summary": action.summary,
+                "reason": action.reason,
+                "message": action.why,
+                "why": action.why,
+            }
+            for action in _actions(plan)
+        ],
+        "holds": [_hold_json(hold) for hold in plan.holds],
+        "notices": [_hold_json(notice) for notice in plan.notices],
+        "changes": [change_json(change) for change in forecast.changes],
+        "held": [_hold_json(hold) for hold in forecast.holds],
+        "under_way": [_service_json(secret, service) for secret, service in forecast.under_way]
+        + [
+            {"secret": c.name, "service": "", "reason": c.reason, "message": c.message}
+            for c in forecast.waiting
+            if c.state == State.ROLLING
+        ],
+        "failed": [_service_json(secret, service) for secret, service in forecast.failed],
+        "counts": dict(forecast.counts),
+    }
+
+
+def change_json(change: Change) -> dict[str, Any]:
+    """Return one change. It names Docker secrets, and contains none of their values."""
+    return {
+        "change": change.kind,
+        "secrets": list(change.secrets),
+        "docker_secret": change.docker_secret,
+        "version": change.version,
+        "service": change.service,
+        "stack": change.stack,
+        "moves": [
+            {"secret": m.secret, "from": m.before, "to": m.after, "asked_by": m.asked_by}
+            for m in change.moves
+        ],
+        "summary": change.summary,
+        "reason": change.reason,
+        "message": change.why,
+        "now": change.now,
+        "wave": change.wave or None,
+        "verified": change.verified,
+    }
+
+
+def _hold_json(hold: Hold) -> dict[str, Any]:
+    return {
+        "secret": hold.secret,
+        "service": hold.service,
+        "reason": hold.reason,
+        "message": hold.message,
+    }
+
+
+def _service_json(secret: str, service: ServiceCondition) -> dict[str, Any]:
+    return {
+        "secret": secret,
+        "service": service.name,
+        "reason": service.reason,
+        "message": service.message,
+    }

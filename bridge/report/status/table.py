@@ -1,0 +1,332 @@
+"""Writes the state of all secrets and services, as a table for people and as JSON for programs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any
+
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
+from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.text.times import largest_unit, timestamp
+from bridge.report.remedies import remedies_of
+from bridge.report.status.first_expiry import first_end
+from bridge.report.terminal.colours import HELD, OF_STATE
+from bridge.report.terminal.rows import few, print_table, print_words
+
+
+def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
+    """Return the documented shape of ``status --json``."""
+    return {
+        "secrets": [
+            {
+                "name": condition.name,
+                "vault_version": condition.vault_version,
+                "running_version": condition.running_version,
+                "state": condition.state,
+                "reason": condition.reason,
+                "message": condition.message,
+                "versions": list(condition.versions),
+                "unused": list(condition.unused),
+                "created": None if condition.created is None else timestamp(condition.created),
+                "overdue": condition.overdue,
+                "overdue_at": None
+                if condition.overdue_at is None
+                else timestamp(condition.overdue_at),
+                "changed": _time(condition.changed),
+                "leases": [_lease_json(lease) for lease in condition.leases],
+                "services": [
+                    {
+                        "name": service.name,
+                        "version": service.version,
+                        "state": service.state,
+                        "reason": service.reason,
+                        "message": service.message,
+                        "tasks_ready": service.tasks[0] if service.tasks else None,
+                        "tasks_desired": service.tasks[1] if service.tasks else None,
+                        "changed": _time(service.changed),
+                        "asked_by": service.asked_by,
+                    }
+                    for service in condition.services
+                ],
+            }
+            for condition in conditions
+        ]
+    }
+
+
+def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
+    """Return the state of a generation, without the id of its lease and without its accessor."""
+    times = {
+        "lease_ends": lease.lease_ends,
+        "custody_ends": lease.custody_ends,
+        "hard_end": lease.hard_end,
+        "next_at": lease.next_at,
+    }
+    return {
+        "version": lease.version,
+        "kind": "static" if lease.static else "lease",
+        "role": lease.role,
+        "user": lease.user or None,
+        "next": lease.next,
+        "message": lease.because,
+        "because": lease.because,
+        **{key: None if at is None else timestamp(at) for key, at in times.items()},
+    }
+
+
+def _time(at: float | None) -> str | None:
+    return None if at is None else timestamp(at)
+
+
+_MOST = 20
+"""Most secrets of which a terminal gets those too that are well."""
+
+_WORST_FIRST = (State.DEGRADED, State.HELD, State.ROLLING, State.SYNCED)
+
+
+def print_status(
+    conditions: Iterable[Condition],
+    console: Console,
+    now: float,
+    *,
+    holds: Iterable[Hold] = (),
+    wide: bool = False,
+    whole: bool = False,
+) -> None:
+    """Print a table with a row for each secret and service, and messages below it.
+
+    What needs somebody comes first, with what to do about it below the table. Of many secrets, a
+    terminal gets only those for which there is something to tell, and how many others there are.
+
+    Args:
+        holds: What is held, to show it even if the secret has a worse state.
+        wide: Also show which versions are kept, and when Vault created the one in use.
+        whole: Show all secrets, however many there are.
+    """
+    conditions = sorted(conditions, key=lambda condition: _WORST_FIRST.index(condition.state))
+    if not conditions:
+        console.print("The configuration has no secrets.")
+        return
+    cut = console.is_terminal and not whole and len(conditions) > _MOST
+    shown = [c for c in conditions if not _is_well(c)] if cut else conditions
+    if shown:
+        print_table(_table(shown, now, wide=wide), console, spare=("CHANGED", "AGE", *_ENDS))
+    holds = tuple(holds)
+    lines = list(_left_out(len(conditions) - len(shown), len(shown)))
+    lines += words_of(*conditions, holds=holds)
+    lines += _while_vault_is_away(conditions, holds, now)
+    lines += [line for condition in shown for line in lease_words(condition, now)]
+    lines += _of_age_and_use(conditions)
+    for line in ["", *lines] if lines and shown else lines:
+        print_words(line, console)
+
+
+def _of_age_and_use(conditions: Iterable[Condition]) -> Iterator[str]:
+    """Yield which secrets are overdue besides, and which values nothing has any more."""
+    conditions = tuple(conditions)
+    overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
+    if overdue:
+        yield f"Overdue for rotation as well: {', '.join(overdue)}"
+    unused = [" ".join((c.name, *map(_version, c.unused))) for c in conditions if c.unused]
+    if unused:
+        found = few(unused, rest=" (`status --json` lists all as `unused`)")
+        yield f"No task uses {found}. You can revoke the values that the newest version replaced."
+
+
+def _is_well(condition: Condition) -> bool:
+    """Return whether there is nothing to tell of a secret and of its services."""
+    services = all(service.reason == Reason.UP_TO_DATE for service in condition.services)
+    return condition.reason == Reason.UP_TO_DATE and services and not condition.overdue
+
+
+def _left_out(count: int, shown: int) -> Iterator[str]:
+    """Yield how many secrets are not in the table."""
+    if count:
+        which = f"{count} more secrets are" if shown else f"All {count} secrets are"
+        yield f"{which} up to date on all their services; `vault-bridge status --all` lists them."
+
+
+def _while_vault_is_away(
+    conditions: Iterable[Condition], holds: Iterable[Hold], now: float
+) -> Iterator[str]:
+    """Yield which lease ends first, where Vault cannot be used."""
+    first = first_end(conditions, now)
+    reasons = {*(each.reason for each in conditions), *(hold.reason for hold in holds)}
+    if first and reasons & VAULT_AWAY:
+        yield first
+
+
+_ENDS = ("ENDS", "ROTATES", "LEASE")
+"""Titles of the column with the ends of credentials: of both kinds, of static roles, of leases."""
+
+
+def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
+    """Return the table. It has a column for leases only if there are any."""
+    table = Table(box=None, pad_edge=False, header_style="bold")
+    table.add_column("SECRET", overflow="fold")
+    kinds = {lease.static for condition in conditions for lease in condition.leases}
+    both, rotates, lease = _ENDS
+    ends = both if len(kinds) > 1 else rotates if True in kinds else lease
+    titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
+    titles += [*([ends] if kinds else []), "AGE", *(["KEPT", "MADE IN VAULT"] if wide else [])]
+    for title in titles:
+        right = title in ("AGE", "CHANGED", ends)
+        table.add_column(title, no_wrap=True, justify="right" if right else "left")
+    for condition in conditions:
+        table.add_row(*_row(condition, now, leased=bool(kinds), wide=wide))
+        for service in condition.services:
+            table.add_row(
+                Text(f"  {service.name}"),
+                "",
+                _version(service.version),
+                _state(service.state),
+                service.reason,
+                tasks_of(service),
+                age(service.changed, now),
+            )
+    return table
+
+
+def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[str | Text]:
+    kept = " ".join(f"v{version}" for version in condition.versions) or "-"
+    return [
+        Text(condition.name, style="bold"),
+        _version(condition.vault_version),
+        _version(condition.running_version),
+        _state(condition.state),
+        condition.reason,
+        "",
+        age(condition.changed, now),
+        *([_lease_left(condition, now)] if leased else []),
+        Text(age(condition.created, now), style=HELD if condition.overdue else ""),
+        *([kept, _time(condition.created) or "-"] if wide else []),
+    ]
+
+
+def tasks_of(service: ServiceCondition) -> str:
+    """Return how many of the desired tasks run, as Docker writes it: ``2/3``."""
+    return "{}/{}".format(*service.tasks) if service.tasks else "-"
+
+
+def _lease_left(condition: Condition, now: float) -> str:
+    """Return how long the credential of the running version remains valid if nobody renews it."""
+    ends = {lease.version: lease.lease_ends for lease in condition.leases}
+    at = ends.get(condition.running_version or max(ends, default=0))
+    return "-" if at is None else largest_unit(at - now)
+
+
+def lease_words(condition: Condition, now: float) -> list[str]:
+    """Return a line for each generation: its user, when it ends, and what happens next."""
+    lines: list[str] = []
+    for lease in condition.leases:
+        ending = "Vault rotates it" if lease.static else "lease expires"
+        ends = [
+            f"{what} in {largest_unit(at - now)}"
+            for what, at in (
+                (ending, lease.lease_ends),
+                ("custody token expires", lease.custody_ends),
+            )
+            if at is not None
+        ]
+        when = "" if lease.next_at is None else f" in {largest_unit(lease.next_at - now)}"
+        why = f" ({lease.because})" if lease.because else ""
+        words = "; ".join([*_whose(lease), *ends, f"next: {lease.next}{when}{why}"])
+        lines.append(f"{condition.name} v{lease.version}: {words}")
+    return lines
+
+
+def _whose(lease: LeaseCondition) -> list[str]:
+    """Return the static role and the database user, but no lease id, which could end the lease."""
+    role = [f"static role {lease.role}"] if lease.static else []
+    return role + ([f"user {lease.user}"] if lease.user else [])
+
+
+def _version(number: int | None) -> str:
+    return "-" if number is None else f"v{number}"
+
+
+def _state(state: State) -> Text:
+    return Text(state, style=OF_STATE[state])
+
+
+def age(created: float | None, now: float) -> str:
+    """Return the time since then, in its largest unit."""
+    return "-" if created is None else largest_unit(now - created)
+
+
+@dataclass(frozen=True, slots=True)
+class _Message:
+    """What there is to say about a secret, or about some of its services."""
+
+    secret: Condition
+    services: tuple[str, ...]
+    text: str
+    reason: Reason
+    state: State
+
+    @property
+    def about(self) -> str:
+        """Return the names that it is about."""
+        name = self.secret.name
+        return f"{name} on {few(self.services)}" if self.services else name
+
+    @property
+    def cause(self) -> tuple[str, Reason, State]:
+        """Return what several secrets may have in common."""
+        return self.text, self.reason, self.state
+
+
+def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
+    """Yield each message once, followed by what to do about it.
+
+    What several secrets have in common, such as an outage, is one message. If a service waits for
+    the same reason as its secret, only the message of the secret is returned.
+    """
+    found: dict[tuple[str, Reason, State], list[_Message]] = {}
+    for message in chain(*map(_messages, conditions), _held(conditions, holds)):
+        found.setdefault(message.cause, []).append(message)
+    for (text, reason, state), alike in found.items():
+        between = "; " if any(message.services for message in alike) else ", "
+        yield f"{few([message.about for message in alike], between)}: {text} ({reason})"
+        if state in (State.HELD, State.DEGRADED):
+            yield from _to_do(reason, alike)
+
+
+def _to_do(reason: Reason, alike: Sequence[_Message]) -> Iterator[str]:
+    """Yield what to do, unless a command is asked for already: the advice might be to repeat it."""
+    kinds = {m.secret.name: m.secret.kind for m in alike if m.secret.reason != Reason.WISHED}
+    services = {service for message in alike for service in message.services}
+    service = services.pop() if len(services) == 1 else ""
+    for text, names in remedies_of(reason, kinds, service):
+        yield f"  To do{f' for {few(names)}' if len(names) < len(kinds) else ''}: {text}"
+
+
+def _held(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
+    """Yield why secrets are held whose state shows only that a service has failed."""
+    degraded = {c.name: c for c in conditions if c.state == State.DEGRADED}
+    for hold in holds:
+        if hold.secret in degraded and not (hold.service or hold.waits):
+            secret = degraded[hold.secret]
+            yield _Message(secret, (), hold.message, hold.reason, State.HELD)
+
+
+def _messages(condition: Condition) -> Iterator[_Message]:
+    reason = condition.reason
+    of_services = {f"{service.name}: {service.message}" for service in condition.services}
+    of_services |= {service.message for service in condition.services}
+    own = bool(condition.message) and condition.message not in of_services
+    if own:
+        yield _Message(condition, (), condition.message, reason, condition.state)
+    found: dict[tuple[str, Reason, State], list[str]] = {}
+    for service in condition.services:
+        if service.message and not (own and service.reason == reason):
+            alike = service.message, service.reason, service.state
+            found.setdefault(alike, []).append(service.name)
+    for cause, services in found.items():
+        yield _Message(condition, tuple(services), *cause)

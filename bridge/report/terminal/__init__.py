@@ -1,0 +1,1 @@
+"""Colours, rows and live progress on a terminal."""

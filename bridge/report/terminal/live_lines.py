@@ -1,0 +1,105 @@
+"""Writes one line for each service that is being rolled, cut to the size of the terminal."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from rich.cells import cell_len
+from rich.text import Text
+
+from bridge.report.terminal.colours import DONE, FAILED, ROLLING
+from bridge.report.terminal.progress import Roll, UnderWay
+from bridge.report.terminal.rows import counted, few
+
+_NARROWEST, _WIDEST = 8, 40
+"""Smallest and largest width of the services' names."""
+
+_TASKS = 17
+"""Smallest width of the counts of tasks, which aligns most lines."""
+
+_REST = 2
+"""Lines that stay free, for the prompt and for what the terminal adds itself."""
+
+
+def live_lines(seen: UnderWay, now: float, width: int, height: int) -> Text:
+    """Return what is in progress, in no more lines than the terminal has.
+
+    Args:
+        now: Seconds since the epoch.
+        width, height: Columns and lines of the terminal.
+    """
+    most = max(1, height - _REST)
+    others = list(_others(seen))[: max(1, most // 2)]
+    room = max(1, most - len(others))
+    rolls = list(seen.rolls.values())
+    if len(rolls) > room:
+        hidden = len(rolls) - room + 1
+        rolls, others = rolls[: room - 1], [f"and {counted(hidden, 'more service')}", *others]
+    names, tasks = name_width(seen, width), max((len(_tasks(roll)) for roll in rolls), default=0)
+    lines = [roll_line(roll, now, names, tasks) for roll in rolls]
+    lines += [Text(f"… {words}", style="dim") for words in others]
+    for line in lines:
+        line.truncate(max(1, width - 1), overflow="ellipsis")
+    return Text("\n").join(lines)
+
+
+def _others(seen: UnderWay) -> Iterator[str]:
+    """Yield what else to show, the most important first."""
+    if seen.trouble:
+        yield f"{seen.trouble}; it is tried again"
+    yield from seen.waits
+    if seen.turns:
+        verb = "waits for its turn" if len(seen.turns) == 1 else "wait for their turn"
+        yield f"{counted(len(seen.turns), 'service')} {verb}: {few(seen.turns)}"
+
+
+def name_width(seen: UnderWay, width: int) -> int:
+    """Return the width of the services' names on a terminal of this width."""
+    return max(_NARROWEST, min(seen.widest, _WIDEST, width // 3))
+
+
+def roll_line(roll: Roll, now: float, names: int, tasks: int = 0) -> Text:
+    """Return the line of one roll. The most important comes first, since the line may be cut.
+
+    Args:
+        names: Width of the name.
+        tasks: Smallest width of the counts of tasks.
+    """
+    mark, style = ("~", ROLLING) if roll.ended is None else ("✓", DONE)
+    if roll.back or (roll.ended is not None and not roll.well):
+        mark, style = "x", FAILED
+    took = _took((now if roll.ended is None else roll.ended) - roll.began)
+    line = Text.assemble((mark, style), f" {_cut(roll.service, names)}")
+    move = _SAME_NAME.sub(r"\1 -> \3", roll.move)
+    words = f"  {_tasks(roll):<{max(tasks, _TASKS)}}  {took:>5}  {move}"
+    line.append(words + (f" ({roll.note})" if roll.note else ""))
+    return line
+
+
+_SAME_NAME = re.compile(r"((\S+_)v\d+) -> \2(v\d+)")
+"""A move from one version to another of the same name, which need not be written twice."""
+
+
+def _cut(name: str, width: int) -> str:
+    """Return a name in this width; the middle is cut, since the end differs more often."""
+    if cell_len(name) <= width:
+        return f"{name:<{width}}"
+    end = (width - 1) // 2
+    return f"{name[: width - 1 - end]}…{name[-end:]}"
+
+
+def _tasks(roll: Roll) -> str:
+    counts = {"old": roll.old, "ending": roll.ending, "failed": roll.failed}
+    others = [f"{count} {what}" for what, count in counts.items() if count]
+    others += ["baking"] if roll.bakes else []
+    on_it = "back" if roll.back else "new"
+    return ", ".join([f"{roll.new}/{roll.desired} {on_it}", *others])
+
+
+def _took(seconds: float) -> str:
+    """Return a duration: ``8s``, ``1m12s``, ``2h05m``."""
+    minutes, rest = divmod(max(0, int(seconds)), 60)
+    if minutes < 60:  # noqa: PLR2004
+        return f"{minutes}m{rest:02}s" if minutes else f"{rest}s"
+    return f"{minutes // 60}h{minutes % 60:02}m"

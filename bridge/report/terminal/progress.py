@@ -1,0 +1,341 @@
+"""Follows what is in progress from cycle to cycle: which services are rolled, and how far they are.
+
+Everything is read from the swarm, so the work of another leading bridge is shown in the same way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from bridge.decide.services.progress import progress_of
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
+from bridge.report.terminal.rows import few
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Roll:
+    """The roll of one service.
+
+    Attributes:
+        move: The Docker secrets that it leaves and gets, as a plan names them.
+        began: When it began, seconds since the epoch.
+        new: Tasks that run with the new secrets.
+        old: Tasks that have yet to be replaced.
+        ending: Tasks that are being shut down.
+        failed: Tasks that had the new secrets and failed.
+        desired: Tasks that the service should have.
+        targets: Ids of the new Docker secrets.
+        back: Whether the service is rolled back after a failure.
+        bakes: Whether all of its tasks are new, and must stay up for a while.
+        note: Further information in a few words; may be empty.
+        ended: When it was seen to have ended, seconds since the epoch; None before that.
+        well: Whether it succeeded, once it has ended.
+    """
+
+    service: str
+    move: str
+    began: float
+    new: int
+    old: int
+    ending: int
+    failed: int
+    desired: int
+    targets: frozenset[str]
+    back: bool = False
+    bakes: bool = False
+    note: str = ""
+    ended: float | None = None
+    well: bool = False
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class UnderWay:
+    """What is in progress after a cycle, and what has ended since the one before.
+
+    Attributes:
+        rolls: Services that are being rolled, by name.
+        turns: Names of the services that are rolled later.
+        waits: What else is waited for, a sentence each.
+        ended: Rolls that have ended since the cycle before.
+        created: Names of new Docker secrets that no service gets.
+        leader: Host of the bridge that leads, if it is another one.
+        trouble: Why the cycle failed; empty if it did not.
+        widest: Length of the longest name of a service.
+        mirrored: Ids of the versions in the swarm; None before the first look.
+    """
+
+    rolls: Mapping[str, Roll] = field(default_factory=dict)
+    turns: tuple[str, ...] = ()
+    waits: tuple[str, ...] = ()
+    ended: tuple[Roll, ...] = ()
+    created: tuple[str, ...] = ()
+    leader: str = ""
+    trouble: str = ""
+    widest: int = 0
+    mirrored: frozenset[str] | None = None
+
+
+def follow(before: UnderWay, report: CycleReport, instance: str, only: str = "") -> UnderWay:
+    """Return what is in progress after one more cycle.
+
+    Args:
+        before: What this returned for the cycle before.
+        instance: Name of the bridge's instance.
+        only: Name of the one secret that is watched; empty for all.
+    """
+    if report.world is None or report.plan is None:
+        leader, trouble = report.leader, report.trouble
+        return replace(before, ended=(), created=(), leader=leader, trouble=trouble)
+    plan, swarm = report.plan, report.world.swarm
+    conditions = [c for c in plan.conditions if only in ("", c.name)]
+    services = _by_service(conditions)
+    rolls = {} if plan.finished else _rolls(services, swarm, instance, before.rolls)
+    turns, waits = _turns(services, rolls), _waits(conditions, rolls)
+    if not (rolls or turns or waits) and plan.rolling:
+        waits = tuple(_endings(conditions))
+    mirrored = {m.id: m for c in conditions for m in swarm.mirrors_of(instance, c.name)}
+    return UnderWay(
+        rolls=rolls,
+        turns=turns,
+        waits=waits,
+        ended=tuple(_ended(before.rolls, rolls, services, swarm, report.at)),
+        created=tuple(_created(before.mirrored, mirrored, conditions)),
+        leader=report.leader,
+        widest=max(map(len, services), default=0),
+        mirrored=frozenset(mirrored),
+    )
+
+
+def _created(
+    before: frozenset[str] | None,
+    now: Mapping[str, SecretVersion],
+    conditions: Collection[Condition],
+) -> Iterator[str]:
+    """Yield the names of new Docker secrets that no service gets, since no roll shows them."""
+    if before is None:
+        return
+    unused = {condition.name for condition in conditions if not condition.services}
+    for mirror_id, mirror in now.items():
+        if mirror_id not in before and mirror.secret in unused:
+            yield mirror.docker_name
+
+
+_OfService = Mapping[str, ServiceCondition]
+"""The conditions of one service, by the name of the secret."""
+
+_Conditions = Mapping[str, _OfService]
+
+
+def _by_service(conditions: Collection[Condition]) -> _Conditions:
+    found: dict[str, dict[str, ServiceCondition]] = {}
+    for condition in conditions:
+        for service in condition.services:
+            found.setdefault(service.name, {})[condition.name] = service
+    return found
+
+
+def _rolls(
+    services: _Conditions, swarm: SwarmView, instance: str, before: Mapping[str, Roll]
+) -> dict[str, Roll]:
+    """Return the current rolls, by the name of the service.
+
+    The record of a failed roll stays open until the service was rolled back. So both are one line,
+    which counts from the beginning.
+    """
+    found: dict[str, Roll] = {}
+    for name, conditions in services.items():
+        service, condition = swarm.service_by_name.get(name), _most_telling(conditions)
+        begun = _begun(service, conditions, swarm, instance) if service and condition else []
+        if service and condition and begun:
+            roll, former = _roll(service, condition, begun, swarm), before.get(name)
+            if roll.back and former:
+                roll = replace(roll, move=former.move, began=former.began)
+            found[name] = roll
+    return found
+
+
+def _begun(
+    service: Service, secrets: Collection[str], swarm: SwarmView, instance: str
+) -> list[SecretVersion]:
+    """Return the versions that a service is being rolled to.
+
+    Records of secrets that are no longer in the configuration stay open, and are ignored.
+    """
+    found = swarm.open_records.get(service.id, ())
+    begun = [m for m in found if m.instance == instance and m.secret in secrets]
+    return [mirror for mirror in begun if mirror.id in service.secret_ids] or begun
+
+
+def _roll(
+    service: Service, condition: ServiceCondition, begun: list[SecretVersion], swarm: SwarmView
+) -> Roll:
+    targets = frozenset(mirror.id for mirror in begun)
+    own = swarm.tasks_by_service.get(service.id, ())
+    tasks = progress_of(service, own, targets)
+    # What failed before the update that was the latest one then, failed in an earlier roll.
+    since = max(mirror.records[service.id].started for mirror in begun)
+    failed = [task for task in own if task.id in tasks.failed and task.seen >= since]
+    moves = [_move(mirror, service, swarm) for mirror in begun]
+    back = any(move.failed for move in moves)
+    return Roll(
+        service=service.name,
+        move=", ".join(move.text for move in moves),
+        began=max(moment(mirror.records[service.id].at) for mirror in begun),
+        new=len(tasks.good),
+        old=tasks.stale,
+        ending=tasks.others - tasks.stale,
+        failed=len(failed),
+        desired=tasks.desired,
+        targets=targets,
+        back=back,
+        bakes=condition.reason == Reason.BAKING,
+        note=_note(condition, back=back),
+    )
+
+
+def _most_telling(conditions: _OfService) -> ServiceCondition | None:
+    """Return the condition that describes the roll best; None if all are ``Synced``."""
+    troubled = (c for c in conditions.values() if c.state != State.SYNCED)
+    return max(troubled, key=lambda c: c.state == State.ROLLING, default=None)
+
+
+def _why_given_up(conditions: _OfService) -> ServiceCondition | None:
+    """Return the condition that tells why a roll did not succeed: a failure before all others."""
+    failed = (c for c in conditions.values() if c.state == State.DEGRADED)
+    return next(failed, None) or _most_telling(conditions)
+
+
+@dataclass(frozen=True, slots=True)
+class _Move:
+    """One secret of a roll, in the words of a plan, and whether its new version has failed."""
+
+    text: str
+    failed: bool = False
+
+
+def _move(mirror: SecretVersion, service: Service, swarm: SwarmView) -> _Move:
+    record = mirror.records[service.id]
+    names = dict.fromkeys(str(reference["SecretName"]) for reference in record.before)
+    if names:
+        return _Move(f"{', '.join(names)} -> {mirror.docker_name}")
+    if not record.back:
+        return _Move(f"add {mirror.docker_name}")
+    found = swarm.mirrors_of(mirror.instance, mirror.secret)
+    newer = [
+        (m, mark) for m in found if m.order > mirror.order and (mark := m.aside_for(service.id))
+    ]
+    if not newer:
+        return _Move(mirror.docker_name)
+    left, mark = max(newer, key=lambda each: moment(each[1].at))  # the latest is why it goes back
+    if mark.by == By.OPERATOR:
+        return _Move(f"{left.docker_name} -> {mirror.docker_name}")
+    return _Move(f"{mirror.docker_name} -> {left.docker_name}", failed=True)
+
+
+def _note(condition: ServiceCondition, *, back: bool) -> str:
+    if back:
+        return "failed, is rolled back"
+    if condition.state == State.DEGRADED:
+        return "failed"
+    told = (Reason.ROLLING, Reason.NEW_VERSION, Reason.BAKING, Reason.CONVERGED)
+    return "" if condition.state != State.ROLLING or condition.reason in told else condition.message
+
+
+def _ended(
+    before: Mapping[str, Roll],
+    rolls: Mapping[str, Roll],
+    services: _Conditions,
+    swarm: SwarmView,
+    now: float,
+) -> Iterator[Roll]:
+    """Yield the rolls that have ended since the cycle before.
+
+    1. The service is now being rolled to something else. The first roll has ended if it was
+       completed. If it failed and the service is rolled back, or if a newer version came, it
+       continues as one roll.
+    2. The service is not being rolled any more.
+    """
+    for name, roll in before.items():
+        service, now_rolled = swarm.service_by_name.get(name), rolls.get(name)
+        done = service is not None and all(
+            (mirror := swarm.mirror_by_id.get(target)) and mirror.rolled(service.id)
+            for target in roll.targets
+        )
+        if now_rolled and (now_rolled.targets == roll.targets or not done):  # 1
+            continue
+        worst = _why_given_up(services.get(name, {}))  # 2
+        well = done and not roll.back
+        new = roll.desired if well else roll.new
+        note = "" if well else "rolled back" if done else worst.reason if worst else "given up"
+        over = replace(roll, new=new, old=0, ending=0, bakes=False)
+        yield replace(over, note=note, ended=now, well=well)
+
+
+def _turns(services: _Conditions, rolls: Collection[str]) -> tuple[str, ...]:
+    return tuple(
+        name
+        for name, conditions in services.items()
+        if name not in rolls and any(map(_is_later, conditions.values()))
+    )
+
+
+def _is_later(condition: ServiceCondition) -> bool:
+    return condition.state == State.ROLLING and condition.reason in _LATER
+
+
+_LATER = (Reason.WAITING_FOR_TURN, Reason.NEW_VERSION)
+"""Reasons for which a service is rolled later, and not now."""
+
+
+def _waits(conditions: Collection[Condition], rolls: Collection[str]) -> tuple[str, ...]:
+    """Return what else is waited for, besides rolls and turns."""
+    found: dict[str, None] = {}
+    for condition in conditions:
+        moving = [service for service in condition.services if service.state == State.ROLLING]
+        for service in moving:
+            if service.name not in rolls and not _is_later(service):
+                found[f"{service.name}: {service.message or service.reason}"] = None
+        if condition.state == State.ROLLING and not moving:
+            found[f"{condition.name}: {condition.message or condition.reason}"] = None
+    return tuple(found)
+
+
+def _endings(conditions: Collection[Condition]) -> Iterator[str]:
+    """Yield what happens to former credentials, if nothing else is waited for."""
+    for condition in conditions:
+        newest = max((lease.version for lease in condition.leases), default=0)
+        for lease in condition.leases:
+            if lease.version != newest:
+                yield f"{condition.name}: former credential v{lease.version}: {lease.next}"
+
+
+def left_over(seen: UnderWay, why: str, *, planned: bool = False) -> str:
+    """Return what continues in the swarm after the command has ended, and how to go on.
+
+    Args:
+        why: Why the command ended, as a sentence.
+        planned: Whether it carried out a plan that somebody has reviewed.
+    """
+    if seen.leader:
+        return f"{why} The bridge on {seen.leader} leads and continues: see `vault-bridge status`."
+    words = [why]
+    if seen.rolls:
+        words.append(
+            f"Swarm completes the update of {few(seen.rolls)}; if that fails, the next `sync`"
+            " or `run` rolls it back."
+        )
+    if seen.turns:
+        verb = "keeps its" if len(seen.turns) == 1 else "keep their"
+        words.append(f"{few(seen.turns)} {verb} former version until then.")
+    rest = "`vault-bridge sync` continues."
+    if planned:  # which carries out whatever is due by then
+        rest = "Make a new plan for the rest: `vault-bridge plan --out FILE`."
+    return " ".join([*words, rest])

@@ -1,0 +1,227 @@
+"""Ends waits and requests when no time is left: on a stop, or when the leader's lease is lost.
+
+A request may hang until its time-out, in the name look-up, the connection or the answer, and a
+signal does not interrupt it there. So each request runs in a thread of its own, and the caller can
+stop waiting for it. What happens then depends on the request:
+
+1. A *read* or a *wait* is abandoned at once. Its thread may still get an answer, which is ignored,
+   and ends with the process.
+2. A *write* that was not sent yet is not sent.
+3. A *write in flight* has an unknown outcome until its answer comes (I13), and some writes cannot
+   be undone. So it gets ``GRACE`` seconds after the stop. So does a block that must not be split,
+   such as creating a credential and its Docker secret.
+4. If a write has no answer even then, the process ends *without* releasing the leader's lease, as
+   after ``kill -9``. So no other bridge begins to lead while that write may still take effect.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, field
+from queue import Empty
+from typing import TypeVar
+
+from bridge.errors import Cancelled
+from bridge.runtime.clock import boot_clock
+from bridge.runtime.mailbox import Mailbox
+
+GRACE = 5.0
+"""Seconds that a write in flight has after a stop. Docker kills a process 10 s after its SIGTERM,
+and the lease has to be released before that."""
+
+TICK = 1.0
+"""Seconds between two checks of the lease during a wait."""
+
+_T = TypeVar("_T")
+_Result = Callable[[], object]
+
+
+@dataclass(slots=True)
+class _State:
+    """What all cancellations of one loop share.
+
+    Attributes:
+        at: When the stop was requested.
+        waiting: Queues that wake the waiting threads.
+        graces: When each block with a grace period was entered, and its length in seconds.
+    """
+
+    at: float | None = None
+    unfinished: bool = False
+    waiting: list[Mailbox[_Result | None]] = field(default_factory=list)
+    graces: list[tuple[float, float]] = field(default_factory=list)  # the outermost first
+
+
+class Cancellation:
+    """Tells callers that wait for a server when no time is left.
+
+    Args:
+        lost: Called repeatedly during a wait; returns whether to give up although nobody asked for
+            a stop. Not called for a write in flight.
+        hasty: Whether a write in flight is abandoned like a read.
+
+    Attributes:
+        progress: When this cancellation's latest wait ended, on its clock.
+    """
+
+    def __init__(
+        self,
+        lost: Callable[[], bool] = lambda: False,
+        clock: Callable[[], float] = boot_clock,
+        *,
+        hasty: bool = False,
+    ) -> None:
+        self._lost = lost
+        self._clock = clock
+        self._hasty = hasty
+        self._in_place = False
+        self._state = _State()
+        self.progress = clock()
+
+    def also(self, lost: Callable[[], bool], *, hasty: bool = False) -> Cancellation:
+        """Return one that is cancelled together with this one, and also when ``lost`` is true."""
+        other = Cancellation(lost, self._clock, hasty=hasty)
+        other._state = self._state
+        return other
+
+    def in_place(self) -> Cancellation:
+        """Return one that is cancelled together with this one, for a thread that nobody waits for.
+
+        It makes calls in that thread itself and does not abandon them: the thread may hang, and
+        ends with the process.
+        """
+        other = Cancellation(clock=self._clock)
+        other._state, other._in_place = self._state, True
+        return other
+
+    def cancel(self) -> None:
+        """Request a stop; safe in a signal handler, and from any thread."""
+        if self._state.at is None:
+            self._state.at = self._clock()
+        for waiting in tuple(self._state.waiting):
+            waiting.put(None)
+
+    @property
+    def asked(self) -> bool:
+        """Whether a stop was requested."""
+        return self._state.at is not None
+
+    @property
+    def unfinished(self) -> bool:
+        """Whether a write was abandoned before its answer came."""
+        return self._state.unfinished
+
+    def abandon_write(self) -> None:
+        """Note that nobody waits any longer for a write that may still take effect."""
+        self._state.unfinished = True
+
+    @contextlib.contextmanager
+    def grace(self, seconds: float = GRACE) -> Generator[None]:
+        """Let a block continue for some seconds after a stop, or after its own beginning."""
+        grace = self._clock(), seconds
+        self._state.graces.append(grace)
+        try:
+            yield
+        finally:
+            self._state.graces.remove(grace)
+
+    @contextlib.contextmanager
+    def whole(self) -> Generator[None]:
+        """Give a block that must not be split some time to finish.
+
+        Raises:
+            Cancelled: No time is left to begin it.
+        """
+        self.check()
+        with self.grace():
+            yield
+
+    def check(self) -> None:
+        """Return if there is time left.
+
+        Raises:
+            Cancelled: There is none.
+        """
+        left = self._left()
+        if left is not None and left <= 0:
+            raise Cancelled("it was asked to stop")
+        if not self._state.graces and self._lost():
+            raise Cancelled("the leader's lease is lost")
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep. Raises ``Cancelled``."""
+        self.check()
+        end = self._clock() + seconds
+        with self._woken() as answers:
+            while (left := end - self._clock()) > 0:
+                self._next(answers, min(left, TICK))
+                self.check()
+
+    def run(self, call: Callable[[], _T], *, write: bool = False) -> _T:
+        """Call something that may hang, and return its result.
+
+        Args:
+            write: Whether it may change something, so that its answer is waited for, see above.
+
+        Raises:
+            Cancelled: It was not begun, or it was abandoned.
+        """
+        self.check()
+        if self._in_place:
+            return call()
+        write = write and not self._hasty
+        found: list[_T] = []
+
+        def work() -> None:
+            try:
+                found.append(call())
+                answers.put(lambda: None)
+            except BaseException as error:  # noqa: BLE001 - it is raised where it is waited for
+                answers.put(_raises(error))
+
+        with self._woken() as answers, self.grace() if write else contextlib.nullcontext():
+            threading.Thread(target=work, daemon=True).start()
+            while (answer := self._next(answers, TICK)) is None:
+                try:
+                    self.check()
+                except Cancelled:
+                    self._state.unfinished |= write
+                    raise
+            self.progress = self._clock()
+            answer()
+            return found[0]
+
+    def _left(self) -> float | None:
+        """Return how many seconds are left; None where nobody asked for a stop."""
+        at = self._state.at
+        if at is None:
+            return None
+        # What is within a block has no more than that.
+        entered, seconds = self._state.graces[0] if self._state.graces else (at, 0.0)
+        return max(at, entered) + seconds - self._clock()
+
+    @contextlib.contextmanager
+    def _woken(self) -> Generator[Mailbox[_Result | None]]:
+        """Make a queue at which ``cancel`` wakes too."""
+        answers: Mailbox[_Result | None] = Mailbox()
+        self._state.waiting.append(answers)
+        try:
+            yield answers
+        finally:
+            self._state.waiting.remove(answers)
+
+    def _next(self, answers: Mailbox[_Result | None], seconds: float) -> _Result | None:
+        """Wait for an answer; None where it is time to look whether to go on."""
+        left = self._left()
+        with contextlib.suppress(Empty):
+            return answers.get(min(seconds, TICK if left is None else max(left, 0.0)))
+        return None
+
+
+def _raises(error: BaseException) -> _Result:
+    def answer() -> None:
+        raise error
+
+    return answer

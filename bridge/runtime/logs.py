@@ -1,0 +1,210 @@
+"""Logs: JSON lines, or text on a terminal. ``model/reporting/events`` lists the events.
+
+structlog is imported with the first logged line. The import takes longer than most commands that
+log nothing.
+
+Tracebacks never contain local variables (I6). structlog's usual setup prints them, and so does its
+console if rich is installed. The messages of unexpected errors are left out, too.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Protocol, TextIO, cast
+
+from bridge import encode
+from bridge.model.reporting.events import RECORDED_ONLY
+
+
+def where(error: BaseException) -> str:
+    """Name an unexpected error by its type and the places in the code that it came through.
+
+    The message is left out, since that of a library may quote a value (I6).
+    """
+    frames = traceback.extract_tb(error.__traceback__)
+    places = " < ".join(f"{Path(f.filename).name}:{f.lineno}" for f in reversed(frames))
+    return f"{type(error).__name__} at {places}"
+
+
+class Stream(Protocol):
+    """The destination of log lines."""
+
+    def write(self, text: str, /) -> object:
+        """Write a line."""
+
+    def flush(self) -> object:
+        """Write everything that is buffered."""
+
+
+class _Unfailing:
+    """A stream for the log that raises no errors: lines that cannot be written are lost.
+
+    A full disk, or a reader that has ended, must not stop a rotation.
+    """
+
+    def __init__(self, stream: Stream) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> None:
+        with suppress(OSError, ValueError):  # the latter where it is closed
+            self._stream.write(text)
+
+    def flush(self) -> None:
+        with suppress(OSError, ValueError):
+            self._stream.flush()
+
+
+def let_go() -> None:
+    """Drop log lines that could not be written, at the end of the process.
+
+    Otherwise Python would try again to write them, fail, and replace the exit code with 120.
+    """
+    try:
+        sys.stderr.flush()
+    except OSError:
+        nowhere = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(nowhere, sys.stderr.fileno())
+        os.close(nowhere)
+
+
+LEVELS = {name: getattr(logging, name.upper()) for name in ("debug", "info", "warning", "error")}
+"""The levels of ``--log-level``, by name."""
+
+FORMATS = ("json", "text")
+"""The formats of ``--log-format``."""
+
+
+def configure(
+    stream: TextIO | None = None,
+    *,
+    level: str = "",
+    form: str = "",
+) -> None:
+    """Set logging up for the process.
+
+    Args:
+        level: One of ``LEVELS``; empty for ``info``.
+        form: One of ``FORMATS``; empty for text on a terminal and JSON elsewhere.
+    """
+    stream = stream or sys.stderr
+    unfailing = cast("TextIO", _Unfailing(stream))
+    in_words = form == "text" or (stream.isatty() and not form)
+    colours = stream.isatty() and "NO_COLOR" not in os.environ
+    _configure(unfailing, LEVELS[level or "info"], lambda: _render(in_words, colours))
+
+
+def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -> None:
+    """Set logging up for a command that shows its progress itself.
+
+    Args:
+        write: Returns a line as text for people; empty if the command already shows it.
+    """
+
+    def rendered(_logger: object, _method: str, line: Mapping[str, Any]) -> str:
+        import structlog
+
+        text = write(line)
+        if not text:
+            raise structlog.DropEvent
+        return text
+
+    _configure(cast("TextIO", _Unfailing(stream)), LEVELS["info"], lambda: [rendered])
+
+
+def _configure(unfailing: TextIO, number: int, render: Callable[[], list[Any]]) -> None:
+    with _lock:
+        _asked[:] = [lambda: _set_up(unfailing, number, render())]
+    # The SDKs log requests, never answers, and even those only where somebody asks for them.
+    logging.basicConfig(level=logging.ERROR, stream=unfailing, force=True)
+
+
+def identify(instance: str, bridge: str) -> None:
+    """Add these to each further line, as ``instance`` and ``bridge``, in all threads."""
+    _own.update(instance=instance, bridge=bridge)
+
+
+def _add_own(_logger: object, _method: str, line: Any) -> Any:
+    return {**_own, **line}
+
+
+def logger() -> Any:
+    """Return the bridge's structlog logger, which is set up with its first line."""
+    return _Logger()
+
+
+class _Logger:
+    def __getattr__(self, name: str) -> Any:
+        import structlog
+
+        with _lock:
+            while _asked:
+                _asked.pop()()
+        return getattr(structlog.get_logger("bridge"), name)
+
+
+_own: dict[str, str] = {}
+_lock = threading.Lock()
+_asked: list[Callable[[], None]] = []
+"""Sets structlog up with the latest settings; empty once that is done."""
+
+
+def _render(in_words: bool, colours: bool) -> list[Any]:
+    import structlog
+
+    if in_words:
+        plain = structlog.dev.plain_traceback
+        return [
+            _without_records,
+            _for_terminal,
+            structlog.dev.ConsoleRenderer(colors=colours, exception_formatter=plain),
+        ]
+    return [
+        structlog.processors.format_exc_info,
+        structlog.processors.JSONRenderer(lambda line, **_: encode.json_text(line)),
+    ]
+
+
+def _for_terminal(_logger: object, _method: str, line: Any) -> Any:
+    """Spell out control characters: structlog quotes only strings with spaces or quotes."""
+    return {key: encode.line(v) if isinstance(v, str) else v for key, v in line.items()}
+
+
+def _without_records(_logger: object, _method: str, line: Any) -> Any:
+    """Drop records of acts that have lines of their own; write the others for people."""
+    import structlog
+
+    record = line.pop("record", None)
+    if record is None:
+        return line
+    if record["act"] not in RECORDED_ONLY:
+        raise structlog.DropEvent
+    about = {**record, **record.get("asked_by", {})}
+    said = {key: about[key] for key in _FOR_PEOPLE if key in about}
+    return {**line, "event": record["act"], **said}
+
+
+_FOR_PEOPLE = ("secret", "service", "version", "former", "command", "name", "reason", "message")
+"""Fields of a record, and of who asked for it, that text has."""
+
+
+def _set_up(stream: TextIO, level: int, renderers: list[Any]) -> None:
+    import structlog
+
+    structlog.configure(
+        processors=[
+            _add_own,
+            structlog.processors.add_log_level,
+            structlog.processors.TimeStamper(fmt="iso", utc=True),
+            *renderers,
+        ],
+        wrapper_class=structlog.make_filtering_bound_logger(level),
+        logger_factory=structlog.WriteLoggerFactory(stream),
+        cache_logger_on_first_use=False,
+    )

@@ -1,0 +1,387 @@
+"""What Vault cannot take back is written by the leader alone, however long its looks took."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from bridge.apply.lease_manager import LeaseManager
+from bridge.errors import AnswerLost, SwarmError, VaultRefused
+from bridge.leader.lease import Lease
+from bridge.model.configuration.desired import Content, Format
+from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
+from bridge.model.cycle.memory import Result
+from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.labels import ACCESSOR, ASIDE, LEASE, RETIRING, ROLE, labels_of
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.sources.database.source import DatabaseRole
+from bridge.sources.kind import NewCredential, Prepared
+from bridge.sources.static.source import StaticRoles
+from tests.support.builders import NOW, generation_secret, service_of, task_of
+from tests.support.builders import ROLE as DYNAMIC
+from tests.support.fakes import Clock, FakeSwarm
+
+STATIC = StaticRoles("", "database", ("a", "b"))
+TTL = 30.0
+SLOW = 40.0
+"""Seconds that a look takes while a manager is cut off; longer than the leader's lease."""
+
+WRITES = frozenset(
+    ("issue", "rotate", "renew_token", "shorten", "revoke", "revoke_token", "set_secret_labels")
+)
+
+
+def _static(role: str, name: str = "db", age: float = 100.0, retiring: str = "") -> DockerSecret:
+    named = Identity(STATIC, ONE_LIFE, 1, timestamp(NOW - age))
+    made = {**labels_of("default", name, named), ROLE: role, RETIRING: retiring}
+    return DockerSecret(f"id-{name}_{role}", f"{name}_{role}", NOW - age, made)
+
+
+@dataclass
+class Scene:
+    """Servers that write down each call, and a look that may take its time.
+
+    Attributes:
+        calls: What was called, in order.
+        slow: Called within each call that is no write.
+        created: The labels of the Docker secret that was created.
+        services, tasks: Those that the look finds.
+    """
+
+    secrets: tuple[DockerSecret, ...]
+    calls: list[str] = field(default_factory=list)
+    slow: Callable[[], None] = lambda: None
+    created: dict[str, str] = field(default_factory=dict)
+    fence: Callable[[], bool] = lambda: True
+    services: tuple[Service, ...] = ()
+    tasks: tuple[Task, ...] = ()
+
+    def _said(self, name: str, answer: Any) -> Callable[..., Any]:
+        def call(*_: Any, **__: Any) -> Any:
+            self.calls.append(name)
+            if name not in WRITES:
+                self.slow()
+            return answer
+
+        return call
+
+    def _fenced(self) -> bool:
+        self.calls.append("fence")
+        return self.fence()
+
+    def _create(self, _name: str, _data: bytes, labels: dict[str, str], _driver: str) -> None:
+        self.calls.append("create_secret")
+        self.created.update(labels)
+
+    def _raw(self, secret_id: str) -> Any:
+        self.calls.append("secret")
+        self.slow()
+        found = next(s for s in self.secrets if s.id == secret_id)
+        return {"Version": {"Index": 1}, "Spec": {"Name": found.name, "Labels": found.labels}}
+
+    def custodian(self) -> LeaseManager:
+        view = SwarmView(as_of=NOW, secrets=self.secrets, services=self.services, tasks=self.tasks)
+        rotated = SimpleNamespace(rotated=timestamp(NOW - 100), fields={}, period=0.0)
+        issued = SimpleNamespace(lease="l", accessor="a", fields={}, issued=timestamp(NOW))
+        names = ("renew", "renew_token", "shorten", "revoke", "revoke_token", "lease", "let_go")
+        leases = {name: self._said(name, None) for name in names}
+        leases |= {"token": self._said("token", {}), "is_ours": self._said("is_ours", True)}
+        leases["issue"] = self._said("issue", issued)
+        statics = {name: self._said(name, rotated) for name in ("role", "rotate", "password")}
+        vault = SimpleNamespace(
+            leases=SimpleNamespace(**leases), statics=SimpleNamespace(**statics), namespace=""
+        )
+        swarm = SimpleNamespace(
+            secret=self._raw,
+            set_secret_labels=self._said("set_secret_labels", None),
+            create_secret=self._create,
+        )
+        return LeaseManager(
+            cast("Vault", vault),
+            cast("Swarm", swarm),
+            instance="default",
+            look=self._said("look", view),
+            fence=self._fenced,
+        )
+
+    def do(self, action: TendGeneration | MintGeneration) -> Result:
+        custodian = self.custodian()
+        if isinstance(action, TendGeneration):
+            return custodian.tend(action).result
+        try:
+            return custodian.mint(action).result
+        except Exception:  # noqa: BLE001 - the stubs' answers end it after the write
+            return Result.DONE
+
+    @property
+    def written(self) -> list[str]:
+        return [call for call in self.calls if call in WRITES]
+
+
+def _mint(source: DatabaseRole | StaticRoles, role: str = "") -> MintGeneration:
+    return MintGeneration(
+        secret="db",
+        source=source,
+        version=9,
+        content=Content(format=Format.JSON),
+        docker_name="db_v9",
+        labels={},
+        reason=Reason.ROTATION_DUE,
+        why="it is due",
+        role=role,
+        rotate=bool(role),
+    )
+
+
+def _tend(step: Tend, secret: DockerSecret) -> TendGeneration:
+    return TendGeneration(
+        secret="db",
+        secret_id=secret.id,
+        docker_name=secret.name,
+        step=step,
+        reason=Reason.RETIRING,
+        why="",
+        at=NOW,
+    )
+
+
+PLAIN = generation_secret(1)
+MARKED = generation_secret(1, labels={RETIRING: timestamp(NOW - 5)})
+MARKED_STATIC = _static("a", retiring=timestamp(NOW - 5))
+
+LASTING = [
+    pytest.param(PLAIN, _mint(DYNAMIC), id="mint"),
+    pytest.param(_static("b"), _mint(STATIC, "a"), id="mint static"),
+    pytest.param(PLAIN, _tend(Tend.MAKE_PERMANENT, PLAIN), id="make permanent"),
+    pytest.param(PLAIN, _tend(Tend.RETIRE, PLAIN), id="retire"),
+    pytest.param(MARKED, _tend(Tend.SHORTEN, MARKED), id="shorten"),
+    pytest.param(MARKED, _tend(Tend.REVOKE, MARKED), id="revoke"),
+    pytest.param(MARKED, _tend(Tend.RELEASE, MARKED), id="release"),
+    pytest.param(MARKED_STATIC, _tend(Tend.ROTATE, MARKED_STATIC), id="rotate"),
+]
+lasting = pytest.mark.parametrize(("secret", "action"), LASTING)
+
+
+@lasting
+def test_nothing_comes_between_the_fence_and_the_write(
+    secret: DockerSecret, action: TendGeneration | MintGeneration
+) -> None:
+    scene = Scene((secret,))
+    assert scene.do(action) == Result.DONE
+    assert len(scene.written) == 1
+    written = scene.calls.index(scene.written[0])
+    assert scene.calls[written - 1] == "fence"
+    assert {"look", "secret"} & set(scene.calls[: written - 1])
+
+
+@lasting
+def test_who_does_not_pass_the_fence_writes_nothing(
+    secret: DockerSecret, action: TendGeneration | MintGeneration
+) -> None:
+    scene = Scene((secret,), fence=lambda: False)
+    assert scene.do(action) == Result.MOVED
+    assert scene.written == []
+
+
+@lasting
+def test_nothing_is_written_where_another_took_the_lease_during_a_slow_look(
+    secret: DockerSecret, action: TendGeneration | MintGeneration
+) -> None:
+    clock = Clock()
+    swarm = cast("Swarm", FakeSwarm(clock))
+    ours, other = (Lease(swarm, instance="default", ttl=TTL, clock=clock) for _ in range(2))
+    assert ours.hold()
+    assert not other.hold()
+    taken: list[bool] = []
+
+    def slow() -> None:
+        clock.now += SLOW
+        taken.append(other.hold())
+
+    scene = Scene((secret,), slow=slow, fence=ours.renew)
+    assert scene.do(action) == Result.MOVED
+    assert taken[0]
+    assert scene.written == []
+
+
+@lasting
+def test_nothing_is_written_while_the_renewals_of_the_lease_are_lost(
+    secret: DockerSecret, action: TendGeneration | MintGeneration
+) -> None:
+    clock = Clock()
+    fake = FakeSwarm(clock)
+    ours = Lease(cast("Swarm", fake), instance="default", ttl=TTL, clock=clock)
+    assert ours.hold()
+
+    def lost(_what: str, _after: bool) -> None:
+        raise AnswerLost("node lost leader status")
+
+    def fence() -> bool:
+        try:
+            return ours.renew()
+        except SwarmError:
+            return False
+
+    fake.trouble = lost
+    scene = Scene((secret,), fence=fence)
+    assert ours.hold()  # it was answered a moment ago, which is enough for what can be undone
+    assert scene.do(action) == Result.MOVED
+    assert scene.written == []
+
+
+@pytest.mark.parametrize(
+    ("action", "secrets"),
+    [
+        pytest.param(_mint(STATIC, "a"), (_static("a", "former"),), id="mint"),
+        pytest.param(
+            _tend(Tend.ROTATE, MARKED_STATIC),
+            (MARKED_STATIC, _static("a", "former", 50.0)),
+            id="rotate",
+        ),
+    ],
+)
+def test_no_role_is_rotated_whose_password_services_have_by_another_name(
+    action: TendGeneration | MintGeneration, secrets: tuple[DockerSecret, ...]
+) -> None:
+    """I4. The secret was renamed in the configuration, and services still read its former file."""
+    scene = Scene(secrets, services=(service_of("api", "former_a"),))
+    assert scene.do(action) == Result.MOVED
+    assert scene.written == []
+    scene.services = ()
+    assert scene.do(action) == Result.DONE
+    assert scene.written == ["rotate"]
+
+
+def test_a_role_is_rotated_though_services_have_a_password_of_it_that_is_over() -> None:
+    """As after ``docker service rollback`` to it: only the next password lets them log in."""
+    over = _static("a", age=500.0)
+    scene = Scene((over, _static("b")), services=(service_of("api", over.name),))
+    assert scene.do(_mint(STATIC, "a")) == Result.DONE
+    assert scene.written == ["rotate"]
+
+
+def test_no_role_is_rotated_whose_password_another_secret_took_over() -> None:
+    """Services are about to be rolled to it."""
+    scene = Scene((MARKED_STATIC, _static("a", "ledger")))
+    assert scene.do(_tend(Tend.ROTATE, MARKED_STATIC)) == Result.MOVED
+    assert scene.written == []
+
+
+def test_a_leaked_password_is_ended_by_whatever_names_services_have_it() -> None:
+    """``--revoke-first``."""
+    scene = Scene(
+        (MARKED_STATIC, _static("a", "ledger")),
+        services=(service_of("api", "db_a", "ledger_a"),),
+    )
+    leaked = replace(_tend(Tend.ROTATE, MARKED_STATIC), even_used=True)
+    assert scene.do(leaked) == Result.DONE
+    assert scene.written == ["rotate"]
+
+
+ENDING = [param for param in LASTING if param.id in ("retire", "shorten", "revoke", "rotate")]
+
+
+@pytest.mark.parametrize(("secret", "action"), ENDING)
+def test_a_task_whose_node_came_back_counts_again(
+    secret: DockerSecret, action: TendGeneration
+) -> None:
+    """I4, by the look immediately before the write."""
+    task = task_of(service_of("api"), secret.name, desired_state="shutdown", lost=True)
+    action = replace(action, absent=frozenset({task.id}))
+    back = Scene((secret,), tasks=(replace(task, lost=False),))
+    assert back.do(action) == Result.MOVED
+    assert back.written == []
+    assert Scene((secret,), tasks=(task,)).do(action) == Result.DONE
+
+
+@pytest.mark.parametrize(("secret", "action"), ENDING)
+def test_nothing_is_ended_by_a_look_in_which_a_service_changed(
+    secret: DockerSecret, action: TendGeneration
+) -> None:
+    """It may have gone back to the credential in between."""
+    scene = Scene((secret,), services=(service_of("api", torn=True),))
+    assert scene.do(action) == Result.MOVED
+    assert scene.written == []
+
+
+def test_a_renewal_of_a_lease_needs_no_fence() -> None:
+    scene = Scene((PLAIN,), fence=lambda: False)
+    assert scene.do(_tend(Tend.RENEW_LEASE, PLAIN)) == Result.DONE
+    assert scene.do(_tend(Tend.RENEW_CUSTODY, PLAIN)) == Result.DONE
+
+
+@pytest.mark.parametrize(
+    "labels", [{}, {LEASE: "l", ACCESSOR: "a"}, {ROLE: "app", LEASE: "l"}, {ROLE: "app"}]
+)
+def test_a_credential_that_would_count_as_no_generation_is_let_go(
+    monkeypatch: pytest.MonkeyPatch, labels: dict[str, str]
+) -> None:
+    """Otherwise each cycle would make another one, with a user in the database."""
+    scene, ended = Scene(()), list[str]()
+    made = NewCredential({"password": "p"}, timestamp(NOW), labels, lambda: ended.append("made"))
+    faulty = SimpleNamespace(prepare=lambda *_: Prepared(lambda: made))
+    monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: faulty)
+    with pytest.raises(ValueError, match="no generation"):
+        scene.custodian().mint(_mint(DYNAMIC))
+    assert ended == ["made"]
+    assert "create_secret" not in scene.calls
+
+
+PRECHECK = Precheck(engine=Engine.POSTGRESQL, host="db", port=5432)
+UNKNOWN = VaultRefused(Reason.PRECHECK_FAILED, "cannot be reached")
+
+
+@pytest.mark.parametrize(
+    ("answer", "untried", "marked"),
+    [("", False, False), ("it may not log in", True, True), (UNKNOWN, True, False)],
+    ids=["accepted", "refused", "unknown, and services are left with none"],
+)
+def test_a_credential_that_its_database_refuses_is_set_aside_from_the_start(
+    monkeypatch: pytest.MonkeyPatch, answer: str | VaultRefused, untried: bool, marked: bool
+) -> None:
+    """So that it is ended, and its successor made, as with any that failed."""
+    _, labels = _prechecked(monkeypatch, answer, untried=untried)
+    assert (ASIDE in labels) == marked
+    if marked:
+        mark = Quarantine.read(labels[ASIDE])
+        assert (mark.by, mark.why) == (By.FAILURE, "it may not log in")
+
+
+def test_a_credential_that_cannot_be_tried_is_let_go(monkeypatch: pytest.MonkeyPatch) -> None:
+    ended, labels = _prechecked(monkeypatch, UNKNOWN, untried=False)
+    assert (ended, labels) == (["made"], {})
+
+
+def _prechecked(
+    monkeypatch: pytest.MonkeyPatch, answer: str | VaultRefused, *, untried: bool
+) -> tuple[list[str], dict[str, str]]:
+    """Have a credential made; return whether it was let go, and the Docker secret's labels."""
+    scene, ended = Scene(()), list[str]()
+    labels = {LEASE: "database/creds/shop/l", ACCESSOR: "a", ROLE: "shop"}
+    made = NewCredential({"password": "p"}, timestamp(NOW), labels, lambda: ended.append("made"))
+    kind = SimpleNamespace(prepare=lambda *_: Prepared(lambda: made))
+    monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: kind)
+
+    def log_in(*_: object) -> str:
+        if isinstance(answer, VaultRefused):
+            raise answer
+        return answer
+
+    monkeypatch.setattr("bridge.apply.lease_manager.log_in", log_in)
+    action = replace(_mint(DYNAMIC), precheck=PRECHECK, untried=untried)
+    with suppress(VaultRefused):
+        scene.custodian().mint(action)
+    return ended, scene.created

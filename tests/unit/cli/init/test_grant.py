@@ -1,0 +1,102 @@
+"""What `init --apply` writes, compares and gives up."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from pathlib import Path
+from typing import cast
+
+import pytest
+from click import UsageError
+
+from bridge.cli.init.grant import SECRET_ID, DockerSecrets, Files, Grant, Place, token_of
+from bridge.errors import AnswerLost, SwarmUnreachable
+from bridge.model.content.payload import Concealed
+from bridge.report.policy.vault_writes import VaultWrite
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault.admin import Admin, SecretId
+from tests.support.fakes import Clock, FakeSwarm
+
+WRITE = VaultWrite.of("auth/a/role/r", token_policies="a,b", token_ttl="20m", orphan="true")
+
+
+def test_it_is_written_as_a_command() -> None:
+    said = "vault write auth/a/role/r token_policies=a,b token_ttl=20m orphan=true"
+    assert WRITE.command == said
+
+
+def test_what_vault_keeps_is_compared_with_what_was_written() -> None:
+    same = {"token_policies": ["a", "b"], "token_ttl": 1200, "orphan": True, "more": 1}
+    assert WRITE.differing(same) == ()
+    assert WRITE.differing({**same, "token_ttl": 1201}) == ("token_ttl",)
+    assert WRITE.differing({**same, "orphan": False}) == ("orphan",)
+    assert WRITE.differing({**same, "token_policies": ["b"]}) == ("token_policies",)
+    assert WRITE.differing({}) == ("token_policies", "token_ttl", "orphan")
+
+
+class _Admin(Admin):
+    def __init__(self) -> None:
+        self.ended: list[str] = []
+
+    def new_secret_id(self, role: str) -> SecretId:
+        return SecretId(Concealed(b"canary"), f"accessor of {role}")
+
+    def end_secret_id(self, role: str, made: SecretId) -> None:
+        self.ended.append(made.accessor)
+
+
+class _Full(Files):
+    def put(self, what: str, data: bytes) -> None:
+        raise SwarmUnreachable("away")
+
+
+def _granting(admin: Admin, place: Place) -> Grant:
+    return Grant(
+        admin=admin,
+        place=place,
+        new=(),
+        other=(),
+        same=(),
+        role="auth/a/role/r",
+        missing=(SECRET_ID,),
+        ca=b"",
+    )
+
+
+def test_a_secret_id_that_nobody_got_is_ended() -> None:
+    admin = _Admin()
+    with pytest.raises(SwarmUnreachable):
+        _granting(admin, _Full({SECRET_ID: Path("/nowhere")})).carry_out(print)
+    assert admin.ended == ["accessor of auth/a/role/r"]
+
+
+@pytest.mark.parametrize("created", [True, False])
+def test_a_secret_id_is_ended_only_if_its_docker_secret_is_not_there(created: bool) -> None:
+    """Else each further `init --apply` would find it there, and the bridge could never log in."""
+    admin, swarm = _Admin(), FakeSwarm(Clock())
+
+    def cut(_what: str, after: bool) -> None:
+        if after == created:
+            raise AnswerLost("no answer")
+
+    swarm.trouble = cut
+    place = DockerSecrets(cast("Swarm", swarm), {SECRET_ID: "vault_secret_id"})
+    with nullcontext() if created else pytest.raises(AnswerLost):
+        _granting(admin, place).carry_out(print)
+    assert len(swarm.secrets()) == created
+    assert bool(admin.ended) != created
+
+
+def test_a_token_is_taken_from_where_an_option_says_only(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("VAULT_TOKEN", "from-the-environment")
+    file = tmp_path / "token"
+    file.write_text("from-a-file\n")
+    assert token_of(str(file), "") == "from-a-file"
+    assert token_of("", "VAULT_TOKEN") == "from-the-environment"
+    file.write_text("canary two\n")
+    for given in (("", ""), (str(file), "VAULT_TOKEN"), (str(file), ""), ("", "NOT_SET")):
+        with pytest.raises(UsageError) as refused:
+            token_of(*given)
+        assert "canary" not in str(refused.value)

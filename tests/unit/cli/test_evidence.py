@@ -1,0 +1,242 @@
+"""`vault-bridge evidence` for an auditor who has nothing but the file."""
+
+from __future__ import annotations
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from bridge.cli import cli
+from bridge.cli.evidence import NoEvidence, _signed
+from bridge.errors import VaultUnreachable
+from bridge.evidence.chain import Verdict
+from bridge.model.stored.audit_head import AUDIT
+from tests.unit.evidence.test_audit_page import DAY, RECORDS, START, record
+from tests.unit.evidence.test_chain import chained
+
+
+def _run(*arguments: str, text: str = "") -> Result:
+    return CliRunner().invoke(cli, ["-c", "none.yaml", "evidence", *arguments], input=text)
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    """Return a file of evidence."""
+    records, _ = chained(RECORDS)
+    made = tmp_path / "audit.jsonl"
+    made.write_text("".join(json.dumps(record) + "\n" for record in records))
+    return made
+
+
+def test_a_whole_file(file: Path) -> None:
+    done = _run(str(file))
+    assert done.exit_code == 0
+    assert f"Whole: {len(RECORDS)} records." in done.stderr
+    assert "not compared with the swarm" in done.stderr
+    assert done.stdout.count("\n") > len(RECORDS)
+
+
+def test_a_compressed_file_that_is_damaged_is_named(file: Path) -> None:
+    """Each kind of damage is another error of Python's: a cut one looked like Ctrl-D."""
+    whole = gzip.compress(file.read_bytes())
+    packed = file.with_name("audit.jsonl.1.gz")
+    for content in (whole[:-20], whole[:40] + b"\xff" * 20 + whole[60:], b"not packed"):
+        packed.write_bytes(content)
+        error = _run(str(packed)).exception
+        assert isinstance(error, NoEvidence)
+        assert f"{packed} cannot be read (its compressed data is damaged" in str(error)
+
+
+@pytest.mark.parametrize(
+    ("signed", "words"),
+    [
+        (0, "no record has a signature that is valid by Vault"),
+        (2, "records up to 2 are signed, verified by Vault; those after it are not signed yet"),
+        (3, "records up to 3 are signed, verified by Vault"),
+    ],
+)
+def test_it_tells_how_much_is_signed(signed: int, words: str) -> None:
+    records = tuple({"seq": number} for number in (1, 2, 3))
+    verdict = Verdict(records=records, faults=(), signed=signed)
+    (told,) = _signed(verdict, "Vault")
+    assert told.removeprefix("the ") == words
+    assert _signed(verdict, "") == []
+
+
+def test_a_report_names_the_secrets_of_the_configuration_that_were_asked_for(
+    file: Path, tmp_path: Path
+) -> None:
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+        "secrets:\n"
+        "  db: {kv: {mount: secret, path: db, field: p}}\n"
+        "  key: {kv: {mount: secret, path: key, field: p}}\n"
+    )
+    report = ("--offline", "-c", str(config), "--report", str(file))
+    assert "- key. Policy: no `max_age`." in _run(*report).stdout
+    assert "- key." not in _run("--secret", "db", *report).stdout
+    assert "- key." not in _run("--service", "api", *report).stdout
+
+
+def test_secrets_of_a_tree_have_the_limit_of_the_tree(tmp_path: Path) -> None:
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+        "max_age: 30d\n"
+        "trees:\n"
+        "  - {name: 'x_{path}', kv: {mount: secret, prefix: x/}, field: p, max_age: 7d}\n"
+        "  - {name: '{path}', kv: {mount: secret, prefix: shop/}, field: p}\n"
+    )
+    by = {"kind": "vault", "version": 1, "source": "secret/shop/x/y"}
+    records, _ = chained([record("mirrored", 1, 0, secret="x_y", asked_by=by, instance="default")])
+    file = tmp_path / "audit.jsonl"
+    file.write_text(json.dumps(records[0]) + "\n")
+    page = _run("--offline", "-c", str(config), "--report", str(file)).stdout
+    assert "Policy: `max_age` 30d." in page
+
+
+def test_what_is_piped_is_not_cut(file: Path) -> None:
+    lines = _run(str(file)).stdout.splitlines()
+    times = [json.loads(line)["at"] for line in file.read_text().splitlines()]
+    assert [at in line for at, line in zip(times, lines[1:], strict=True)] == [True] * len(RECORDS)
+
+
+def test_what_is_wrong_comes_with_its_line_and_a_code(file: Path) -> None:
+    file.write_text(file.read_text().replace("2026-11-11", "2026-11-12", 1))
+    done = _run(str(file))
+    assert done.exit_code == 3
+    assert f"Not whole: {file}:5: record 5 was changed" in done.stderr
+
+
+def test_it_shows_what_is_asked_for_and_verifies_all(file: Path) -> None:
+    since = ("--since", "2026-12-01")
+    assert _run(*since, "--csv", str(file)).stdout.count("\n") == 1 + 5
+    found = json.loads(_run("--json", "--until", "2026-11-02T00:00:00Z", str(file)).stdout)
+    assert (found["whole"], len(found["records"])) == (True, 4)
+    assert "# Rotations of secrets" in _run("--report", str(file)).stdout
+
+
+@pytest.mark.parametrize(
+    "since", ["2026-12-01T00:00", "2026-12-01 01:00+01:00", "2026-12-01T00:00:00Z", "1d"]
+)
+def test_times_as_people_type_them(file: Path, since: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("time.time", lambda: START + 31 * DAY)
+    assert _run("--since", since, "--csv", str(file)).stdout.count("\n") == 1 + 5
+
+
+def test_a_time_that_is_none_tells_what_is_one(file: Path) -> None:
+    done = _run("--since", "yesterday", str(file))
+    assert "7d for seven days ago" in f"{done.stderr}{done.exception}"
+    assert done.exit_code
+
+
+@pytest.mark.parametrize(("option", "name"), [("--secret", "dbb"), ("--service", "apii")])
+def test_a_name_that_nobody_knows_is_no_secret_without_a_rotation(
+    file: Path, option: str, name: str
+) -> None:
+    done = _run(option, name, str(file))
+    assert isinstance(done.exception, NoEvidence)
+    assert f"did you mean {name[:-1]}?" in str(done.exception)
+
+
+def test_before_the_first_act_it_tells_when_there_will_be_a_file(tmp_path: Path) -> None:
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+        f"audit: {{file: {tmp_path}/audit.jsonl}}\n"
+    )
+    done = _run("--offline", "-c", str(config))
+    assert isinstance(done.exception, NoEvidence)
+    assert "the bridge makes it with its first act" in str(done.exception)
+
+
+def test_a_pipe(file: Path) -> None:
+    lines = file.read_text().splitlines()
+    log = "".join(f'{{"event": "audit", "record": {line}}}\n' for line in lines)
+    assert _run("-", text=log).exit_code == 0
+
+
+def test_each_instance_has_a_chain_of_its_own(file: Path, tmp_path: Path) -> None:
+    records, _ = chained([{**record, "instance": "other"} for record in RECORDS])
+    other = tmp_path / "other.jsonl"
+    other.write_text("".join(json.dumps(record) + "\n" for record in records))
+    done = _run(str(file), str(other))
+    assert isinstance(done.exception, NoEvidence)
+    assert "several instances" in str(done.exception)
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "instance: other\n"
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+    )
+    both = ("--offline", "-c", str(config), str(file), str(other))
+    assert f"Whole: {len(RECORDS)} records." in _run(*both).stderr
+
+
+@pytest.mark.parametrize("arguments", [["/none/audit.jsonl"], ["--public-key", "/none/key", "-"]])
+def test_what_cannot_be_read(arguments: list[str]) -> None:
+    done = _run(*arguments)
+    assert isinstance(done.exception, NoEvidence)
+    assert "cannot be read (No such file or directory)" in str(done.exception)
+
+
+def test_a_wrong_time(file: Path) -> None:
+    assert "a date or a time is needed" in _run("--since", "soon", str(file)).output
+
+
+def test_while_vault_is_sealed_it_tells_how_to_verify_without_it(
+    file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Sealed:
+        def __init__(self, _: object) -> None:
+            self.transit = self
+
+        def is_valid(self, *_: object) -> bool:
+            raise VaultUnreachable("Vault is sealed")
+
+        def close(self) -> None:
+            """Nothing is open."""
+
+    monkeypatch.setattr("bridge.servers.vault.Vault", Sealed)
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+        "docker: {host: 'unix:///none'}\n"
+        "audit: {transit: {key: k}}\n"
+    )
+    signed = {"act": "signed", "key": "transit/k", "signature": "s", "instance": "default"}
+    records, _ = chained([{**record("good", 1, 0), "instance": "default"}, signed])
+    file.write_text("".join(json.dumps(each) + "\n" for each in records))
+    done = _run("-c", str(config), str(file))
+    assert isinstance(done.exception, VaultUnreachable)
+    assert "Vault is sealed: `--offline` verifies the chain" in str(done.exception)
+
+
+def test_what_a_bridge_writes_meanwhile_is_not_missing(
+    file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It writes a record to the file, and then tells the swarm of it."""
+    records, head = chained([{**record("good", 1, 0), "instance": "default"}] * 2)
+
+    class Growing:
+        def __init__(self, _: object) -> None:
+            file.write_text("".join(json.dumps(each) + "\n" for each in records))
+
+        def config(self, _: str) -> object:
+            return {"Spec": {"Labels": {AUDIT: head.write()}}}
+
+        def close(self) -> None:
+            """Nothing is open."""
+
+    monkeypatch.setattr("bridge.servers.swarm.Swarm", Growing)
+    config = tmp_path / "bridge.yaml"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+    )
+    file.write_text(json.dumps(records[0]) + "\n")
+    done = _run("-c", str(config), str(file))
+    assert "Whole: 2 records." in done.stderr
+    assert "which has record 2" in done.stderr

@@ -1,0 +1,98 @@
+"""Whose turn it is when a service has failed."""
+
+from __future__ import annotations
+
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.swarm.service import UpdateState
+from bridge.sources.kv.source import KvPath
+from tests.support.builders import (
+    NOW,
+    PATH,
+    actions_of,
+    desired_of,
+    document,
+    plan_of,
+    reference,
+    secret_of,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+
+KEY = KvPath("", "secret", "apps/key")
+ALL_BACK = Rollout(bake=2.0, all_go_back=True)
+EARLY = {"update_started": NOW - 1000, "monitor": 1.0}
+
+
+def rolling(service: str, secret: str = "db") -> dict[str, str]:
+    """Return the label of a roll from the first version of a secret."""
+    before = (reference(f"{secret}_v1", secret).write(),)
+    return {f"vault-bridge.roll.id-{service}": RollRecord(before=before, index=5, at="t").write()}
+
+
+FAILED = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, "t", "it died").write()}
+
+
+def two_secrets(labels: dict[str, str], *, web: str = "key_v1", paused: bool = True) -> Plan:
+    """Return the plan for ``api``, whose task on ``db_v2`` died, and for ``web`` with ``key``."""
+    state = UpdateState.PAUSED if paused else UpdateState.COMPLETED
+    api = service_of("api", "db_v2", **EARLY, update=state)
+    other = service_of("web", web, **EARLY)
+    secrets = [secret_of(1), secret_of(2, labels={**rolling("api"), **labels})]
+    begun = rolling("web", "key") if web == "key_v2" else {}
+    secrets.append(secret_of(1, name="key", path=KEY))
+    secrets.append(secret_of(2, name="key", path=KEY, labels=begun))
+    died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
+    fresh = task_of(other, web, state="running" if web == "key_v1" else "starting")
+    desired = desired_of(
+        secrets=[wanted("db", "api"), wanted("key", "web", path=KEY)], rollout=Rollout(bake=2.0)
+    )
+    paths = {PATH: document(2), KEY: document(2)}
+    return plan_of(desired, world_of(paths, secrets, [api, other], [died, fresh]))
+
+
+def rolls(plan: Plan) -> list[str]:
+    """Return the names of the services that a plan rolls."""
+    return [action.service_name for action in actions_of(plan, RollService)]
+
+
+def test_no_other_roll_begins_between_a_failure_and_the_way_back() -> None:
+    plan = two_secrets({})
+    assert [note.reason for note in actions_of(plan, Annotate)] == [Reason.ROLL_FAILED]
+    assert rolls(plan) == []
+    assert rolls(two_secrets(FAILED)) == ["api"]
+
+
+def test_a_service_that_lacks_tasks_does_not_wait_for_another_roll_to_go_back() -> None:
+    assert rolls(two_secrets(FAILED, web="key_v2")) == ["api"]
+
+
+def test_services_that_are_well_go_back_in_turn() -> None:
+    """With ``on_failure: all`` they leave what failed elsewhere; nothing is urgent about that."""
+    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "it died").write()}
+    labels = {**rolling("api"), **rolling("web"), **everywhere}
+    services = [service_of(name, "db_v2", **EARLY) for name in ("api", "web")]
+    world = world_of(document(2), [secret_of(1), secret_of(2, labels=labels)], services)
+    plan = plan_of(desired_of("api", "web", rollout=ALL_BACK), world)
+    assert rolls(plan) == ["api"]
+    waits = plan.conditions[0].services[1]
+    assert (waits.state, waits.reason) == (State.ROLLING, Reason.WAITING_FOR_TURN)
+
+
+def test_a_service_that_waits_for_the_next_version_on_a_bad_one_keeps_no_place() -> None:
+    """That has to prove itself in the first wave. Its failure is noted once, and not each time."""
+    everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "it died").write()}
+    api = service_of("api", "db_v2", **EARLY, update=UpdateState.PAUSED)
+    first = service_of("first", "db_v1", **EARLY)
+    died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
+    secrets = [secret_of(1), secret_of(2, labels={**rolling("api"), **everywhere}), secret_of(3)]
+    rollout = Rollout(bake=2.0, all_go_back=True, waves=(("first",), ("api",)))
+    world = world_of(document(3), secrets, [first, api], [died, task_of(first, "db_v1")])
+    plan = plan_of(desired_of("first", "api", rollout=rollout), world)
+    assert rolls(plan) == ["first"]
+    assert [note.docker_name for note in actions_of(plan, Annotate)] == ["db_v3"]

@@ -1,0 +1,64 @@
+"""What a bridge keeps of each secret is bounded by what the engine says of it.
+
+Bytes are counted, and compared with the length of the engine's own lists.
+"""
+
+from __future__ import annotations
+
+import gc
+import json
+import tracemalloc
+from pathlib import Path
+from typing import Any, cast
+
+from bridge.config import load
+from bridge.decide.cycle import decide
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import World
+from bridge.model.vault.view import VaultView
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.servers.swarm import Swarm
+from tests.bench.stubs import EngineStub, configuration
+from tests.support.builders import NOW
+
+COUNT, SERVICES = 500, 50
+MOST = 4.2
+"""What a view and the plan for it take, over the length of the lists that the view was read from.
+
+With a mapping in each mirror and texts of their own in each reference it was 5.1."""
+
+
+class _Engine:
+    """Answers with the lists of a swarm, read anew from their text as the engine's are."""
+
+    def __init__(self, folder: Path) -> None:
+        stub = EngineStub(folder / "engine.sock", COUNT, SERVICES)
+        kinds = ("services", "tasks", "nodes", "secrets")
+        self._texts = {kind: json.dumps(getattr(stub.swarm, kind)()) for kind in kinds}
+        self.length = sum(map(len, self._texts.values()))
+        stub.close()
+
+    def __getattr__(self, kind: str) -> Any:
+        return lambda: json.loads(self._texts[kind])
+
+    def config(self, _name: str) -> None:
+        """Return nothing: there is no state config."""
+
+
+def test_a_view_takes_little_more_than_the_engines_own_words(tmp_path: Path) -> None:
+    engine = _Engine(tmp_path)
+    file = configuration(tmp_path, COUNT, SERVICES, vault={"address": "https://v:8200"})
+    desired, vault = load(str(file), {}).desired, VaultView(as_of=NOW, paths={})
+    swarm = cast("Swarm", engine)
+    decide(desired, World(vault, look_at_swarm(swarm, "default", NOW)), Memory(), NOW)
+    gc.collect()
+    tracemalloc.start()
+    try:
+        world = World(vault, look_at_swarm(swarm, "default", NOW))
+        plan = decide(desired, world, Memory(), NOW)
+        gc.collect()
+        kept, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert len(plan.conditions) == len(world.swarm.mirrors) == COUNT
+    assert kept < MOST * engine.length, kept / engine.length

@@ -1,0 +1,81 @@
+"""Each instance has names of its own in Vault, also by the names of its other policies."""
+
+from __future__ import annotations
+
+from itertools import combinations
+from pathlib import Path
+
+import pytest
+
+from bridge.config import load
+from bridge.errors import ConfigError
+from bridge.model.configuration.settings import (
+    AppRole,
+    CertLogin,
+    Custody,
+    JwtLogin,
+    VaultSettings,
+    name_in_vault,
+)
+from bridge.report.policy.rules import custody_name, login_role, pipeline_name
+
+INSTANCES = (
+    *("default", "blue", "custody", "pipeline", "custody-bridge", "blue-custody"),
+    *("blue-pipeline", "blue-custody-bridge", "default-custody", "bridge", "Blue", "BLUE"),
+)
+
+
+def _vault(folder: Path, auth: str, more: str = "") -> VaultSettings:
+    file = folder / "bridge.yaml"
+    file.write_text(f"""\
+instance: blue
+vault:
+  address: https://vault:8200
+  auth: {{{auth}}}
+{more}
+""")
+    return load(str(file), {}).settings.vault
+
+
+def test_no_two_instances_share_a_policy() -> None:
+    names = {}
+    for instance in INSTANCES:
+        vault = VaultSettings(
+            address="https://vault", auth=AppRole("r", "s"), policy=name_in_vault(instance)
+        )
+        names[instance] = {vault.policy, custody_name(vault), pipeline_name(vault)}
+    assert names["default"] == {"swarm-bridge", "swarm-bridge-custody", "swarm-bridge-pipeline"}
+    assert "swarm-bridge-blue" in names["blue"]
+    for one, other in combinations(INSTANCES, 2):
+        assert not names[one] & names[other], (one, other)
+
+
+@pytest.mark.parametrize(
+    ("auth", "role"),
+    [
+        ("method: approle, role_id_file: r, secret_id_file: s", "auth/approle/role/{}"),
+        ("method: jwt, jwt_file: j", "auth/jwt/role/{}"),
+        ("method: cert, cert_file: c, key_file: k", "auth/cert/certs/{}"),
+    ],
+)
+def test_roles_are_called_like_the_policy(tmp_path: Path, auth: str, role: str) -> None:
+    vault = _vault(tmp_path, auth, "  custody: {}")
+    assert vault.custody == Custody("swarm-bridge-blue")
+    assert login_role(vault) == role.format("swarm-bridge-blue")
+    vault = _vault(tmp_path, auth, "  custody: {}\n  policy: Shop")
+    assert vault.custody == Custody("shop")
+    assert login_role(vault) == role.format("shop")
+
+
+def test_a_role_that_is_named_wins(tmp_path: Path) -> None:
+    vault = _vault(tmp_path, "method: jwt, jwt_file: /j, role: R", "  custody: {token_role: T}")
+    assert (vault.auth, vault.custody) == (JwtLogin("R", "/j"), Custody("T"))
+    vault = _vault(tmp_path, "method: cert, cert_file: /c, key_file: /k, role: R")
+    assert vault.auth == CertLogin("R", "/c", "/k")
+    assert vault.policy == "swarm-bridge-blue"
+
+
+@pytest.mark.parametrize("name", ["", "sys/policies/acl/bridge", "-x", "a b"])
+def test_a_policy_has_a_plain_name(tmp_path: Path, name: str) -> None:
+    with pytest.raises(ConfigError, match=r"vault\.policy"):
+        _vault(tmp_path, "method: token, token_file: t", f'  policy: "{name}"')

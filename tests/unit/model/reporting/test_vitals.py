@@ -1,0 +1,53 @@
+"""What `vault-bridge health` tells of a running bridge, and whether a restart would help it."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.model.reasons import Reason
+from bridge.model.reporting.vitals import STUCK, Vitals, is_first_look, judge, words_of_vault
+from bridge.model.vault.view import NOT_YET, Document, Unreadable, VaultView
+from bridge.model.versions.source import Source
+from bridge.sources.kv.source import KvPath
+
+SEALED = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
+SLOW = Unreadable(Reason.VAULT_UNREACHABLE, "no answer in time")
+
+
+@pytest.mark.parametrize(
+    ("vitals", "age", "healthy", "words"),
+    [
+        (Vitals(at=0, pause=10, cycles=1), 10 + STUCK + 1, False, "stuck: no sign of life"),
+        (Vitals(at=0, cycles=1, unfit="it cannot log in"), 1, False, "unfit: it cannot log in"),
+        (Vitals(at=0, trouble="no manager"), 1, True, "waits: no cycle has run yet: no manager"),
+        (Vitals(at=0, cycles=1, trouble="no manager"), 1, True, "waits: no manager"),
+        (Vitals(at=0), 1, True, "starts: the first cycle has not ended yet"),
+        (Vitals(at=0, cycles=1), 2, True, "leads; last cycle 2 s ago"),
+        (Vitals(at=0, cycles=1, vault=""), 2, True, "leads; last cycle 2 s ago; Vault answers"),
+        (Vitals(at=0, cycles=1, leader="vm1"), 2, True, "stands by, the bridge on vm1 leads"),
+    ],
+)
+def test_only_a_restart_that_helps_is_asked_for(
+    vitals: Vitals, age: float, healthy: bool, words: str
+) -> None:
+    health = judge(vitals, age)
+    assert health.healthy == healthy
+    assert health.message.startswith(words)
+
+
+@pytest.mark.parametrize(
+    ("seen", "words"),
+    [
+        ((SEALED, NOT_YET), "Vault cannot be used: Vault is sealed"),
+        ((SLOW, SLOW), "Vault cannot be used: no answer in time"),
+        ((NOT_YET, NOT_YET), "the first look at Vault is under way"),
+        ((Unreadable(Reason.PATH_MISSING, "no such path"), SLOW), ""),
+    ],
+)
+def test_one_path_alone_is_not_vault(seen: tuple[Document | Unreadable, ...], words: str) -> None:
+    paths: dict[Source, Document | Unreadable] = {
+        KvPath("", "kv", str(number)): each for number, each in enumerate(seen)
+    }
+    view = VaultView(as_of=0.0, paths=paths)
+    assert words_of_vault(view) == words
+    assert is_first_look(view) == (set(seen) == {NOT_YET})

@@ -1,0 +1,65 @@
+"""What the label of a service asks for, and who may ask."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.model.configuration.desired import FileFields, Grant, is_granted
+from bridge.model.swarm.service_labels import asks_of, read_ask
+
+
+def test_labels_name_secrets_and_all_others_are_not_ours() -> None:
+    labels = {
+        "vault-bridge.db.password": "target=x",
+        "vault-bridge.woken": "1",  # our own: it wakes an updater
+        "com.docker.stack.namespace": "shop",
+    }
+    assert asks_of(labels) == {"db.password": "target=x"}
+
+
+@pytest.mark.parametrize(
+    ("value", "fields"),
+    [
+        ("", FileFields()),
+        ("  ", FileFields()),
+        ("target=app.key", FileFields("app.key")),
+        (
+            " target = /run/secrets/a/b , uid=1000,gid=33, mode=0o440 ",
+            FileFields("a/b", "1000", "33", 0o440),
+        ),
+    ],
+)
+def test_a_value_has_the_fields_of_composes_long_syntax(value: str, fields: FileFields) -> None:
+    assert read_ask(value) == fields
+
+
+@pytest.mark.parametrize(
+    ("value", "wrong"),
+    [
+        ("true", "fields are needed"),
+        ("target=a,", "fields are needed"),
+        ("source=db", "fields are needed"),
+        ("target=a,target=b", "`target` is given twice"),
+        ("target=../etc/passwd", "without `..`"),
+        ("target=", "a file name is needed"),
+        ("uid=root", "`uid`: a number"),
+        ("mode=400", "leading zero"),
+        ("mode=0999", "leading zero"),
+        ("mode=07777", "at most"),
+    ],
+)
+def test_what_is_wrong_is_told_without_the_value(value: str, wrong: str) -> None:
+    found = read_ask(value)
+    assert isinstance(found, str)
+    assert wrong in found
+    assert "passwd" not in found
+    assert "root" not in found
+
+
+def test_a_grant_is_for_services_and_for_secrets() -> None:
+    grants = (Grant("shop_*"), Grant("billing_*", ("billing_*", "smtp")))
+    assert is_granted(grants, "shop_api", "anything")
+    assert is_granted(grants, "billing_web", "smtp")
+    assert not is_granted(grants, "billing_web", "shop_db")
+    assert not is_granted(grants, "Shop_api", "anything")
+    assert not is_granted((), "shop_api", "anything")

@@ -1,0 +1,192 @@
+"""The load on Vault at rest, after a change and after a 429, on a clock that the tests move."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from types import SimpleNamespace
+
+import pytest
+
+from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.reasons import Reason
+from bridge.observe.vault.pace import Load, pace_of
+from bridge.observe.vault.schedule import VaultSchedule
+from bridge.observe.vault.throttle import HALF_LIFE, Throttle
+from bridge.observe.vault.trigger import Writes, named
+from bridge.observe.vault.watcher import VaultWatcher
+from bridge.runtime.clock import Clock
+from bridge.sources.database.source import DatabaseRole
+from bridge.sources.folder import Unit
+from bridge.sources.kv.source import KvPath, KvPrefix
+from bridge.sources.static.source import StaticRoles
+from tests.support.builders import created, desired_of, wanted
+
+
+def _settings(interval=None):
+    vault = VaultSettings(address="http://v", auth=TokenFile(""))
+    return Settings(vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval)
+
+
+class _Polled:
+    def __init__(self, count, interval=None):
+        self.now, self.reads, self.error, self.up = 1000.0, [], None, True
+        self.paths = [KvPath("", "kv", f"p{n}/db") for n in range(count)]
+        self.versions = dict.fromkeys(self.paths, 1)
+        desired = desired_of(secrets=[wanted(f"s{n}", path=p) for n, p in enumerate(self.paths)])
+        vault = SimpleNamespace(kv=self, is_up=lambda: self.up)
+        clock = Clock(lambda: self.now, lambda: self.now)
+        self.watcher = VaultWatcher(vault, lambda: vault, desired, _settings(interval), clock)
+        self.watcher.catch_up()
+
+    def metadata(self, path, **_):
+        self.reads.append((self.now, path))
+        if self.error:
+            raise self.error
+        return {"created_time": created(1), "current_version": self.versions[path], "versions": {}}
+
+    def run(self, seconds):
+        """Let time pass; return the paths that were read."""
+        end, before = self.now + seconds, len(self.reads)
+        while self.watcher.due < end:
+            self.now = max(self.now, self.watcher.due)
+            self.watcher.catch_up()
+        self.now = end
+        return [path for _, path in self.reads[before:]]
+
+
+@pytest.mark.parametrize(("count", "most", "period"), [(1, 61, 1), (10, 121, 5), (100, 201, 30)])
+def test_requests_of_a_minute_at_rest(count, most, period):
+    polled = _Polled(count)
+    assert all(len(polled.run(60)) <= most for _ in range(3))
+    for path in polled.paths:
+        times = [at for at, read in polled.reads if read == path]
+        assert max(b - a for a, b in pairwise(times)) <= period + 2
+
+
+def test_a_changed_path_is_read_each_second_until_a_minute_after_its_rollout():
+    polled = _Polled(100)
+    changed, other = polled.paths[:2]
+    polled.versions[changed] = 2
+    polled.run(32)
+    for _ in range(5):
+        polled.watcher.prefer([changed, other])
+        reads = polled.run(30)
+        assert (reads.count(changed) >= 29, reads.count(other)) == (True, 1)
+    polled.run(35)
+    assert polled.run(60).count(changed) == 2
+
+
+def test_many_changes_share_two_requests_a_second():
+    polled = _Polled(40)
+    polled.versions.update(dict.fromkeys(polled.paths[:10], 2))
+    polled.run(22)
+    assert 2 * 30 < len(polled.run(30)) <= 4 * 30
+
+
+def test_an_explicit_interval_holds_after_a_change():
+    polled = _Polled(3, interval=10.0)
+    polled.versions[polled.paths[0]] = 2
+    polled.run(15)
+    assert len(polled.run(30)) == 9
+
+
+def test_a_new_policy_is_seen_whole_without_waiting_for_the_period():
+    polled = _Polled(100)
+    polled.error = VaultRefused(Reason.PERMISSION_DENIED, "denied")
+    polled.watcher.want(polled.paths[:2], 0.0)
+    assert set(polled.run(1)) == set(polled.paths)
+
+
+def test_a_short_outage_does_not_cost_a_long_period():
+    polled = _Polled(60)
+    polled.error, polled.up = VaultUnreachable("sealed", everywhere=True), False
+    polled.run(2)
+    polled.error = None
+    assert set(polled.run(6)) == set(polled.paths)
+
+
+def test_a_failed_read_is_repeated_soon_and_once():
+    polled = _Polled(5, interval=300.0)
+    polled.error = VaultUnreachable("500")
+    polled.watcher.want(polled.paths[:1], 0.0)
+    assert polled.run(100) == polled.paths[:1] * 2
+
+
+def test_a_request_under_way_does_not_answer_a_later_trigger():
+    unit = Unit((KvPath("", "kv", "db"),))
+    schedule = VaultSchedule([unit], 300.0, 0.0)
+    schedule.take(10.0)
+    schedule.want(unit, 10.1)
+    schedule.answered(unit, 10.0)
+    assert schedule.take(10.2) is unit
+    schedule.answered(unit, 10.2)
+    assert schedule.due() > 100
+
+
+@pytest.mark.parametrize(
+    "load",
+    [
+        Load(10, lookups=20),
+        Load(10, lookups=2),
+        Load(10, extra=10),
+        Load(10, urgent=10),
+        Load(10, urgent=1),
+        Load(11, lists=10),
+    ],
+)
+def test_leases_roles_and_lists_count_towards_the_aim(load):
+    assert pace_of(load, _settings()).rps == pytest.approx(2.0)
+
+
+def test_many_paths_delay_neither_a_lease_nor_a_single_static_role():
+    pace = pace_of(Load(500, urgent=1, lookups=4), _settings())
+    assert (pace.period, pace.lookups, pace.urgent) == (30, 10, 1)
+
+
+def test_a_429_halves_the_rate_which_then_recovers():
+    throttle = Throttle()
+    for tenth in range(10):
+        throttle.sent(tenth / 10)
+    assert throttle.gap(1.0) == 0
+    assert throttle.refused(["a", "b"], 1.0)
+    assert throttle.gap(1.0) == pytest.approx(0.2)
+    assert throttle.gap(1.0 + HALF_LIFE) == pytest.approx(0.1)
+    assert not throttle.refused(["b"], 3.0)
+    assert throttle.refused(["sys/leases/renew"], 3.0)
+
+
+SOURCES = {
+    "api": KvPath("", "team/kv", "shop/api"),
+    "api2": KvPath("", "team/kv", "shop/api2"),
+    "tree": KvPrefix("", "team/kv", "shop"),
+    "role": DatabaseRole("", "db", "shop"),
+    "pair": StaticRoles("", "db", ("a", "b")),
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("team/kv/shop/api", "api"),
+        ("team/kv/data/shop/api", "api"),
+        ("team/kv/shop/new", "tree"),
+        ("team/kv/shop", "api api2 tree"),
+        ("team/kv", "api api2 tree"),
+        ("team/kv/sho", ""),
+        ("team/kv2/shop/api", ""),
+        ("db/creds/shop", "role"),
+        ("db/static-creds/b", "pair"),
+    ],
+)
+def test_what_a_name_in_the_trigger_stands_for(name, meant):
+    assert set(named([name], SOURCES.values())) == {SOURCES[key] for key in meant.split()}
+
+
+def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
+    polled = _Polled(50, interval=300.0)
+    polled.watcher.want(polled.paths[:-1], 0.0)
+    polled.now += 1
+    writes = Writes("", frozenset([str(polled.paths[-1])]), everything=False)
+    polled.watcher._fire(writes)  # noqa: SLF001
+    assert polled.run(1)[0] == polled.paths[-1]

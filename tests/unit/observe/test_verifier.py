@@ -1,0 +1,149 @@
+"""Services are verified beside the cycle, and nothing that they answer is kept."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+
+from bridge.check.logins_and_probes import check_probes
+from bridge.model.configuration.probe import Probe, Verification, Verified
+from bridge.model.reporting.findings import Level
+from bridge.observe.verifier import MOST, Verifier
+from bridge.servers.attempt import Attempt
+from tests.support.builders import desired_of
+
+CANARY = "c4n4ry"
+
+
+class _Service(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response_only(int(self.path.rpartition("/")[2]))
+        self.send_header("Location", "/200")
+        self.end_headers()
+        self.wfile.write(CANARY.encode())
+
+    def log_message(self, *_: object) -> None:
+        """Print nothing."""
+
+
+@pytest.fixture(scope="module")
+def address() -> Iterator[str]:
+    server = HTTPServer(("127.0.0.1", 0), _Service)
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+    yield f"http://127.0.0.1:{server.server_port}"
+    server.shutdown()
+    server.server_close()
+
+
+def test_a_url_has_to_answer_as_expected(address: str) -> None:
+    def ask(path: str, expect: int = 200) -> str:
+        return Attempt(Probe(services="*", http=address + path, expect=expect), "204").run()
+
+    assert ask("/200") == ask("/{service}", 204) == ask("/302", 302) == ""
+    assert ask("/503") == "its URL answered with status 503"
+    assert ask("/302") == "its URL answered with status 302"
+    gone = Attempt(Probe(services="*", http="http://127.0.0.1:1/"), "api").run()
+    assert gone == "its URL cannot be reached (ConnectionError)"
+
+
+@pytest.mark.parametrize(
+    ("script", "failure"),
+    [
+        (f'test "$0" = api && echo {CANARY}', ""),
+        (f"echo {CANARY} >&2; exit 3", "the command exited with code 3"),
+        ("sleep 60 & sleep 60", "the command did not exit within 0.1 s"),
+    ],
+)
+def test_a_command_has_to_exit_with_0(script: str, failure: str) -> None:
+    """It gets the service's name, and whatever it prints goes nowhere."""
+    timeout = 0.1 if "within" in failure else 10.0
+    probe = Probe(services="*", command=("sh", "-c", script, "{service}"), timeout=timeout)
+    assert Attempt(probe, "api").run() == failure
+
+
+def test_a_command_that_is_not_there() -> None:
+    probe = Probe(services="*", command=("/no/such/program",))
+    words = "the command cannot be run (No such file or directory)"
+    assert Attempt(probe, "api").run() == words
+
+
+class _Verified:
+    """A verifier whose results are awaited."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.rung = threading.Semaphore(0)
+        self.verifier = Verifier(lambda: self.now)
+
+    def after(self, *wanted: Verification, results: int = 1) -> list[Verified]:
+        """Want something, wait for so many results; return what is known then."""
+        self.verifier.want(wanted)
+        for _ in range(results):
+            assert self.rung.acquire(timeout=30)
+        found = self.verifier.found()
+        return [found[each] for each in wanted]
+
+
+def test_a_verification_has_patience_and_goes_on_after_it_has_failed(tmp_path: Path) -> None:
+    well = tmp_path / "well"
+    probe = Probe(services="*", command=("test", "-e", str(well)), retries=2, interval=5.0)
+    wanted, known = Verification("api", frozenset("a"), probe), _Verified()
+    words = "the command exited with code 1"
+    with known.verifier.watching(known.rung.release):
+        assert known.after(wanted) == [Verified(None, words)]
+        known.now = 4.0
+        assert known.after(wanted, results=0) == [Verified(None, words)]  # not yet due
+        known.now = 5.0
+        assert known.after(wanted) == [Verified(False, f"{words}, 2 times in a row")]
+        well.touch()
+        known.now = 10.0
+        assert known.after(wanted) == [Verified(True)]
+        well.unlink()
+        known.now = 99.0
+        assert known.after(wanted, results=0) == [Verified(True)]
+    assert known.verifier.found() == {}
+
+
+def test_what_hangs_is_given_up_and_no_more_than_some_run_at_once(tmp_path: Path) -> None:
+    begun = tmp_path / "begun"
+    begun.mkdir()
+    script = f"touch {begun}/$0; sleep 600"
+    probe = Probe(services="*", command=("sh", "-c", script, "{service}"), timeout=600.0, retries=1)
+    many = [Verification(f"s{n}", frozenset("a"), probe) for n in range(MOST + 1)]
+    known = _Verified()
+    with known.verifier.watching(known.rung.release):
+        known.after(*many, results=0)
+        known.now = 700.0  # by this clock they last too long
+        found = known.after(*many, results=MOST)
+        assert [each.passed for each in found] == [False] * MOST + [None]
+        assert "timed out" in found[0].message
+        running = [thread for thread in threading.enumerate() if thread.name == f"verify s{MOST}"]
+    for thread in running:
+        thread.join(timeout=30)
+        assert not thread.is_alive()
+
+
+def test_services_that_never_pass_keep_no_other_waiting() -> None:
+    """Each try of theirs may last longer than the pause before the next one."""
+    fails = Probe(services="s*", command=("false",), interval=1.0)
+    many = [Verification(f"s{n}", frozenset("a"), fails) for n in range(MOST)]
+    well = Verification("well", frozenset("a"), Probe(services="well", command=("true",)))
+    known = _Verified()
+    with known.verifier.watching(known.rung.release):
+        known.after(*many, results=MOST)
+        known.now = 2.0
+        assert known.after(*many, well, results=MOST)[-1] == Verified(True)
+
+
+def test_a_check_verifies_each_service_once_as_it_is_now() -> None:
+    """A probe that never passes would fail each rotation."""
+    probe = Probe(services="*", command=("test", "{service}", "=", "api"))
+    desired = replace(desired_of("api", "web", "gone"), verify=(probe,))
+    found = [(each.level, each.message) for each in check_probes(desired, ["web", "api", "x"])]
+    failure = "web does not pass: the command exited with code 1"
+    assert found == [(Level.OK, "api passes"), (Level.ERROR, failure)]

@@ -1,0 +1,102 @@
+"""What is known of leases: when Vault is asked again, also on a clock that was set."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from bridge.model.configuration.desired import Desired
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import Life
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Unreadable, VaultView
+from bridge.observe.vault.leases import REQUESTS, Lookups
+from bridge.servers.vault import Vault
+from tests.support.builders import (
+    NOW,
+    created,
+    generation_secret,
+    leased,
+    leased_world,
+    plan_of,
+    service_of,
+)
+
+
+@pytest.mark.parametrize("by", [-7200.0, 7200.0])
+def test_a_lease_ends_when_it_would_have_ended_without_the_step(by: float) -> None:
+    asked: list[str] = []
+    raw = {"ttl": 60, "issue_time": created(1), "expire_time": created(2)}
+
+    def look(handle: str) -> Any:
+        asked.append(handle)
+        return raw
+
+    leases = SimpleNamespace(lease=look, token=look, is_ours=lambda *_: True)
+    vault = cast("Vault", SimpleNamespace(leases=leases, namespace=""))
+    lookups = Lookups(vault, "default")
+    secret = generation_secret(1)
+    swarm, seen = (
+        SwarmView(as_of=NOW, secrets=(secret,), services=(), tasks=()),
+        VaultView(as_of=NOW, paths={}),
+    )
+    lookups.look(swarm, seen, lambda: NOW)
+    lookups.move(by)
+    lease = lookups.views[secret.id].lease
+    assert isinstance(lease, Life)
+    assert lease.ends == NOW + 60 + by
+    lookups.look(swarm, seen, lambda: NOW + by + 59)
+    assert len(asked) == 2  # the lease and its custody, once
+    lookups.look(swarm, seen, lambda: NOW + by + 61)
+    assert len(asked) == 4
+
+
+def test_while_vault_is_sealed_the_end_of_a_lease_stays_known() -> None:
+    """It is the first question of whoever is called: how long do the credentials live?"""
+    raw = {"ttl": 60, "issue_time": created(1), "expire_time": created(2)}
+    leases = SimpleNamespace(lease=lambda _: raw, token=lambda _: raw, is_ours=lambda *_: True)
+    lookups = Lookups(cast("Vault", SimpleNamespace(leases=leases, namespace="")), "default")
+    world = leased_world([generation_secret(1)], [service_of("api", "db_v1")])
+    lookups.look(world.swarm, world.vault, lambda: NOW)
+    lookups.next_look(NOW)
+    sealed = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
+    away = replace(world.vault, paths=dict.fromkeys(world.vault.paths, sealed))
+    for later in (NOW + 10, NOW + 20):
+        lookups.age(0.0)
+        lookups.look(world.swarm, away, partial(float, later))
+        lookups.next_look(later)
+    away = replace(away, generations=lookups.views)
+    desired = Desired(instance="default", secrets=(leased("api"),))
+    (told,) = plan_of(desired, replace(world, vault=away)).conditions
+    assert [lease.lease_ends for lease in told.leases] == [NOW + 60]
+
+
+def test_a_look_asks_again_about_as_many_as_its_budget_allows_and_the_oldest_first() -> None:
+    """The budget follows the watch period, which is learnt while folders are looked at."""
+    asked: list[str] = []
+    raw = {"ttl": 600, "issue_time": created(1), "expire_time": created(2)}
+
+    def look(handle: str) -> Any:
+        asked.append(handle)
+        return raw
+
+    leases = SimpleNamespace(lease=look, token=look, is_ours=lambda *_: True)
+    lookups = Lookups(cast("Vault", SimpleNamespace(leases=leases, namespace="")), "default")
+    secrets = tuple(generation_secret(number) for number in range(1, 6))
+    swarm, seen = (
+        SwarmView(as_of=NOW, secrets=secrets, services=(), tasks=()),
+        VaultView(as_of=NOW, paths={}),
+    )
+    lookups.look(swarm, seen, lambda: NOW)
+    times = [NOW]
+    for budget, count in ((4.0, 2), (6.0, 3), (0.0, 1)):
+        asked.clear()
+        times.append(times[-1] + 1)
+        lookups.age(budget)
+        lookups.look(swarm, seen, lambda: times[-1])
+        assert len(asked) == REQUESTS * count
+    assert NOW not in {view.as_of for view in lookups.views.values()}

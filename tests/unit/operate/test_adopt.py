@@ -1,0 +1,40 @@
+"""Which versions do hand-made Docker secrets equal?"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from bridge.model.content.payload import Concealed
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.operate.adopt import Compared, compare
+from tests.support.builders import wanted
+from tests.support.fakes import Clock, FakeSwarm, FakeVault
+
+if TYPE_CHECKING:
+    from bridge.servers.swarm import Swarm
+    from bridge.servers.vault import Vault
+
+
+def _compared(versions: list[str], **by_hand: str) -> dict[str, Compared]:
+    """Return what hand-made Docker secrets are, by name, where Vault has some versions."""
+    clock = Clock()
+    vault, swarm = FakeVault(clock), FakeSwarm(clock)
+    for value in versions:
+        vault.write("apps/db", value)
+    for name, value in by_hand.items():
+        swarm.create_secret(name, Concealed(value.encode()), {})
+    servers = cast("Vault", vault), cast("Swarm", swarm)
+    view = look_at_swarm(servers[1], "default", clock())
+    found = compare(wanted("db"), "default", servers, view, clock())
+    return {each.docker.name: each for each in found}
+
+
+def test_a_copy_of_an_adopted_version_is_known_as_one() -> None:
+    """Its value is in use, though nothing refers to it and Vault has no second such version."""
+    found = _compared(["old", "new"], db="new", db_v2="new", db_v1="old", db_v0="lost")
+    versions = {name: each.equal and each.equal.version for name, each in found.items()}
+    (first,) = (name for name, version in versions.items() if version == 2)
+    (copy,) = {"db", "db_v2"} - {first}
+    assert versions == {first: 2, copy: None, "db_v1": 1, "db_v0": None}
+    same = {name: each.adopted.same for name, each in found.items()}
+    assert same == {first: "", copy: found[first].docker.id, "db_v1": "", "db_v0": ""}

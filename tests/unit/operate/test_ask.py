@@ -1,0 +1,204 @@
+"""The commands of operators: what each asks for, what it prints, and how far it waits."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, cast
+
+import pytest
+from click.testing import CliRunner, Result
+
+from bridge.cli import cli
+from bridge.cli.shared import Options
+from bridge.config import Configuration
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.content.payload import Concealed
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.requests import Until
+from bridge.operate import follow as follow_wish
+from bridge.operate import requests
+from bridge.operate.follow import NotFollowed
+from bridge.operate.requests import Operator, WishRefused
+from bridge.servers.swarm import Swarm
+from tests.support.builders import desired_of, generation_secret, leased
+from tests.support.fakes import Clock, FakeSwarm
+
+CALLS = [
+    (["pause"], ("pause", ("", "")), {}),
+    (["pause", "db", "--reason", "why"], ("pause", ("db", "why")), {}),
+    (["resume"], ("resume", ("", "")), {}),
+    (["rollback", "db", "--to", "v3"], ("rollback", ("db", 3, "")), {}),
+    (["rollback", "db"], ("rollback", ("db", None, "")), {}),
+    (["retry", "db"], ("retry", ("db", "")), {}),
+    (["rotate", "db"], ("rotate", ("db", "")), {"at_once": False, "first": False}),
+    (["rotate", "db", "--now"], ("rotate", ("db", "")), {"at_once": True, "first": False}),
+    (["rotate", "db", "--revoke-first"], ("rotate", ("db", "")), {"at_once": False, "first": True}),
+    (["resync", "db"], ("resync", ("db", "")), {}),
+    (["approve", "db"], ("approve", ("db", "")), {"all_waves": False}),
+    (["forget", "db"], ("forget", ("db", "")), {}),
+]
+WAITING = ["resume", "rollback", "retry", "rotate", "resync", "approve"]
+
+
+class _Operator:
+    """Writes nothing down but what it was asked for."""
+
+    def __init__(self) -> None:
+        self.asked: tuple[str, tuple[Any, ...]] = ("", ())
+        self.more: dict[str, Any] = {}
+        self.followed: tuple[str, float, Until] | None = None
+        self.trouble: Exception | None = None
+        self.plan = Plan(chains=(), holds=(), conditions=())
+
+    def __getattr__(self, name: str) -> Any:
+        def wish(*args: Any, **more: Any) -> str:
+            self.asked, self.more = (name, args), more
+            return "It is asked for."
+
+        return wish
+
+    def follow(
+        self,
+        _swarm: Any,
+        _desired: Any,
+        name: str,
+        timeout: float,
+        *,
+        until: Until,
+        tell: Any,
+        **_: Any,
+    ) -> Plan:
+        self.followed = name, timeout, until
+        tell("Waiting for it.")
+        if self.trouble:
+            raise self.trouble
+        return self.plan
+
+
+@pytest.fixture
+def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
+    made = _Operator()
+    servers = Settings(
+        vault=VaultSettings(address="http://v", auth=TokenFile("")),
+        docker=DockerSettings("unix:///nowhere"),
+    )
+    configuration = Configuration(desired_of("api"), servers)
+    monkeypatch.setattr(Options, "load", lambda _options, **_: configuration)
+    monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, by: made)
+    monkeypatch.setattr(follow_wish, "follow", made.follow)
+    return made
+
+
+def _run(*arguments: str) -> Result:
+    return CliRunner().invoke(cli, arguments)
+
+
+@pytest.mark.parametrize(("line", "asked", "more"), CALLS, ids=lambda value: str(value)[:40])
+def test_what_a_command_asks_for(
+    operator: _Operator, line: list[str], asked: tuple[str, tuple[Any, ...]], more: dict[str, Any]
+) -> None:
+    done = _run(*line)
+    assert done.exit_code == 0, done.output
+    assert (operator.asked, operator.more) == (asked, more)
+    assert done.output == "It is asked for.\n"
+    assert operator.followed is None
+
+
+@pytest.mark.parametrize("command", WAITING)
+def test_a_command_waits_until_services_are_rolled(operator: _Operator, command: str) -> None:
+    done = _run(command, "--wait", "db", "--timeout", "90s")
+    assert done.output == "It is asked for.\nWaiting for it.\nDone.\n"
+    assert operator.followed == ("db", 90.0, Until.ROLLED)
+
+
+@pytest.mark.parametrize("command", ["pause", "forget"])
+def test_what_cannot_be_waited_for_has_no_option_for_it(operator: _Operator, command: str) -> None:
+    assert "No such option" in _run(command, "db", "--wait").output
+
+
+def test_a_rotation_waits_until_the_former_credential_is_over(operator: _Operator) -> None:
+    _run("rotate", "--wait=ended", "db")
+    assert operator.followed == ("db", 600.0, Until.ENDED)
+
+
+@pytest.mark.parametrize("wait", [False, True])
+def test_programs_get_one_document(operator: _Operator, wait: bool) -> None:
+    done = _run("retry", "db", "--json", *(["--wait"] if wait else []))
+    assert json.loads(done.output) == {"asked": "It is asked for.", "done": wait}
+
+
+def test_programs_get_their_document_also_where_waiting_fails(operator: _Operator) -> None:
+    operator.trouble = NotFollowed("not in time")
+    done = _run("retry", "db", "--json", "--wait")
+    assert done.exception is operator.trouble
+    assert json.loads(done.output) == {"asked": "It is asked for.", "done": False}
+
+
+def test_nothing_is_done_where_waiting_fails(operator: _Operator) -> None:
+    operator.trouble = NotFollowed("not in time")
+    assert _run("retry", "db", "--wait").output == "It is asked for.\nWaiting for it.\n"
+
+
+def _plan(state: State, reason: Reason, *holds: Hold) -> Plan:
+    """Return the plan after a command: one service of ``db`` in this state."""
+    api = ServiceCondition(name="api", version=1, state=state, reason=reason, message="why")
+    db = Condition(
+        name="db",
+        state=state,
+        reason=reason,
+        message="api: why",
+        vault_version=2,
+        running_version=1,
+        services=(api,),
+    )
+    return Plan(chains=(), holds=holds, conditions=(db,))
+
+
+def _held(secret: str, reason: Reason, service: str = "") -> Hold:
+    return Hold(secret=secret, service=service, reason=reason, message="held")
+
+
+_ASIDE = _plan(State.HELD, Reason.SET_ASIDE, _held("db", Reason.SET_ASIDE, "api"))
+_SYNCED = State.SYNCED, Reason.UP_TO_DATE
+
+
+@pytest.mark.parametrize(
+    ("command", "plan", "code"),
+    [
+        ("retry", _plan(State.DEGRADED, Reason.ROLL_FAILED), 5),
+        ("rollback", _plan(State.DEGRADED, Reason.ROLL_FAILED), 5),
+        ("resume", _ASIDE, 0),  # it ended a pause, and the rollback goes on
+        ("rollback", _ASIDE, 0),  # that was asked for
+        ("rollback", _plan(*_SYNCED, _held("db", Reason.FIELD_MISSING)), 0),
+        ("rollback", _plan(State.HELD, Reason.PAUSED, _held("db", Reason.PAUSED, "api")), 3),
+        ("retry", _plan(*_SYNCED, _held("other", Reason.FIELD_MISSING)), 0),
+        ("retry", _plan(*_SYNCED, _held("db", Reason.VAULT_UNREACHABLE)), 0),  # nobody asked it
+    ],
+)
+def test_a_command_that_waits_ends_with_what_became_of_it(
+    operator: _Operator, command: str, plan: Plan, code: int
+) -> None:
+    operator.plan = plan
+    done = _run(command, "db", "--wait")
+    assert done.exit_code == code, done.output
+    assert ("Done." in done.output) == (code == 0)
+    assert ("db on api: why" in done.stderr) == (code != 0)
+    assert json.loads(_run(command, "db", "--wait", "--json").output)["done"] == (code == 0)
+
+
+@pytest.mark.parametrize("paused", ["", "db"])
+def test_no_credential_is_ended_first_while_its_services_are_paused(paused: str) -> None:
+    """Nothing would be made in its place."""
+    swarm = FakeSwarm(Clock())
+    generation = generation_secret(1)
+    swarm.create_secret(generation.name, Concealed(b"x"), generation.labels)
+    operator = Operator(cast("Swarm", swarm), desired_of(secrets=[leased("api")]))
+    operator.pause(paused, "a freeze")
+    with pytest.raises(WishRefused, match="a freeze") as refused:
+        operator.rotate("db", "", at_once=False, first=True)
+    assert refused.value.hint == f"run `vault-bridge resume{' db' if paused else ''}` first"
+    operator.rotate("db", "", at_once=True, first=False)
+    operator.resume(paused, "")
+    operator.rotate("db", "", at_once=False, first=True)

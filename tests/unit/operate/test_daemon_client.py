@@ -1,0 +1,182 @@
+"""A command plans by what a bridge that runs here knows, where that is of the same Vault."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from bridge.config import Configuration
+from bridge.health import endpoint
+from bridge.health.endpoint import answering
+from bridge.loop.controller import Loop
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.reasons import Reason
+from bridge.model.reporting.health import Health
+from bridge.model.stored.leased import Gone
+from bridge.model.text.times import timestamp
+from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.versions.labels import VANISHED
+from bridge.model.versions.source import Source
+from bridge.operate import daemon_client
+from bridge.operate.daemon_client import plan_beside, tell
+from bridge.sources.kv.source import KvPath
+from tests.support.builders import (
+    NOW,
+    custody,
+    desired_of,
+    document,
+    generation_secret,
+    leased,
+    leased_world,
+    life,
+    secret_of,
+    seen,
+    service_of,
+    wanted,
+    world_of,
+)
+
+PATHS = [KvPath("", "kv", f"p{n}") for n in range(3)]
+WATCHED = VaultView(as_of=NOW, paths=dict.fromkeys(PATHS, document(1)))
+SWARM = world_of({}, [secret_of(1, name="s1", path=PATHS[1])]).swarm
+MISSING = Unreadable(Reason.PATH_MISSING, "nothing there")
+
+
+def _configuration(paths: Sequence[Source] = PATHS, **vault: Any) -> Configuration:
+    place = {"address": "https://v", "auth": TokenFile("t"), **vault}
+    secrets = [wanted(f"s{n}", path=cast("KvPath", path)) for n, path in enumerate(paths)]
+    desired = desired_of(secrets=secrets)
+    return Configuration(
+        desired, Settings(vault=VaultSettings(**place), docker=DockerSettings("unix:///d"))
+    )
+
+
+@pytest.fixture(autouse=True)
+def _swarm(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(daemon_client, "Swarm", lambda _: SimpleNamespace(close=lambda: None))
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: SWARM)
+    monkeypatch.setattr(daemon_client, "SECOND_LOOK", 0.0)
+    # Bridges of tests that run at the same time on this machine have other addresses.
+    monkeypatch.setattr(endpoint, "_address", lambda name: f"\0{name}-{os.getpid()}")
+
+
+@contextmanager
+def _running(
+    told: Callable[[float, Sequence[Source]], VaultView | None], memory: Memory = Memory()
+) -> Iterator[None]:
+    configuration = _configuration()
+    loop = cast("Loop", SimpleNamespace(told=told, memory=memory))
+    vault = configuration.settings.vault
+    instance = configuration.desired.instance
+    with answering(instance, lambda: Health(True, ""), lambda again: tell(loop, vault, again)):
+        yield
+
+
+def _never(_sources: Sequence[Source]) -> VaultView:
+    raise AssertionError("Vault was asked")
+
+
+def test_its_view_is_taken_where_it_watches_all_that_is_configured() -> None:
+    assert plan_beside(_configuration(), _never) is None
+    with _running(lambda *_: WATCHED):
+        found = plan_beside(_configuration(PATHS[:2]), _never)
+        assert found is not None
+        _, planned, told = found
+        assert {c.vault_version for c in planned.conditions} == {1}
+        assert (set(told.view.paths), told.asked, told.oldest) == (set(PATHS[:2]), 0, NOW)
+
+
+@pytest.mark.parametrize(
+    "other", [_configuration(address="https://other"), _configuration(namespace="team")]
+)
+def test_that_of_another_vault_is_not(other: Configuration) -> None:
+    with _running(lambda *_: WATCHED):
+        assert plan_beside(other, _never) is None
+
+
+def test_nor_is_that_of_another_release_or_of_one_that_watches_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with _running(lambda *_: None):
+        assert plan_beside(_configuration(), _never) is None
+    with _running(lambda *_: WATCHED):
+        monkeypatch.setattr(daemon_client, "write_view", lambda _: {"as_of": NOW, "paths": 7})
+        assert plan_beside(_configuration(), _never) is None
+
+
+def test_vault_is_asked_for_the_few_that_it_does_not_watch() -> None:
+    few = [KvPath("", "kv", f"new{n}") for n in range(2)]
+    own = VaultView(as_of=NOW + 1, paths=dict.fromkeys(few, document(7)))
+    asked: list[Sequence[Source]] = []
+
+    def ask(sources: Sequence[Source]) -> VaultView:
+        asked.append(sources)
+        return own
+
+    with _running(lambda *_: WATCHED):
+        found = plan_beside(_configuration([*PATHS, *few]), ask)
+        assert found is not None
+        assert (asked, found[2].asked) == ([few], 2)
+        assert [c.vault_version for c in found[1].conditions] == [1, 1, 1, 7, 7]
+        assert plan_beside(_configuration(few), _never) is None  # it watches none of them
+        slow = _configuration([*PATHS, *few], max_rps=0.5)
+        assert plan_beside(slow, _never) is None  # a look of its own is no slower
+
+
+def test_what_seems_to_be_gone_is_asked_for_once_more() -> None:
+    looks: list[Sequence[Source]] = []
+
+    def told(_patience: float, again: Sequence[Source]) -> VaultView:
+        looks.append(again)
+        paths = {**WATCHED.paths, PATHS[1]: MISSING}
+        return VaultView(as_of=NOW + len(looks), paths=paths)
+
+    with _running(told):
+        found = plan_beside(_configuration(), _never)
+    assert looks == [[], [PATHS[1]]]
+    assert found is not None
+    assert [hold.reason for hold in found[1].holds] == [Reason.PATH_MISSING]
+
+
+def test_a_lease_that_the_bridge_knows_to_be_gone_is_not_doubted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The bridge waits for an operator, and looks the lease up again only now and then."""
+    twice = ",".join(timestamp(NOW - ago) for ago in (3000, 1000))
+    lost = generation_secret(3, labels={VANISHED: twice})
+    world = leased_world([lost], [service_of("api", "db_v3")], {"db_v3": seen(Gone(), Gone())})
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: world.swarm)
+    monkeypatch.setattr(
+        daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
+    )
+    configuration = replace(_configuration(), desired=desired_of(secrets=[leased("api")]))
+    with _running(lambda *_: world.vault, Memory(vanished={"id-db_v3": NOW - 5})):
+        found = plan_beside(configuration, _never)
+    assert found is not None
+    assert found[1].conditions[0].reason == Reason.LEASE_UNSTABLE
+
+
+def test_what_the_bridge_tried_in_vain_is_not_announced(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Vault does not renew a lease, which only that process knows."""
+    secret = generation_secret(1)
+    views = {"db_v1": seen(life(450.0, 150.0), custody())}
+    world = leased_world([secret], [service_of("api", "db_v1")], views)
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: world.swarm)
+    monkeypatch.setattr(
+        daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
+    )
+    configuration = replace(_configuration(), desired=desired_of(secrets=[leased("api")]))
+    refused = Backoff(tries=3, until=NOW + 5, message="no such role", passes=False)
+    known = Memory(backoffs={"renew the lease db_v1": refused})
+    with _running(lambda *_: world.vault, known):
+        found = plan_beside(configuration, _never)
+    assert found is not None
+    (hold,) = [hold for hold in found[1].holds if hold.reason == Reason.RENEWAL_FAILED]
+    assert "no such role" in hold.message

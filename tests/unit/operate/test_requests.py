@@ -1,0 +1,338 @@
+"""What operators are told of their commands, by what the swarm shows."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, cast
+
+import pytest
+
+from bridge.errors import SwarmUnreachable
+from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.window import Window
+from bridge.model.content.payload import Concealed
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.leadership import HOLDER, SEEN, Holder, lease_config_name, write_seen
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import EVERYTHING, Unreadable
+from bridge.model.versions.labels import FAILED, GOOD, SHAPE, UNUSED
+from bridge.model.versions.names import state_config_name
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.operate import follow as follow_wish
+from bridge.operate.follow import NotFollowed, follow
+from bridge.operate.requests import Operator, WishRefused
+from bridge.servers.swarm import Swarm
+from tests.support.builders import BORN, desired_of, leased, secret_of
+from tests.support.fakes import Clock, FakeSwarm
+
+GOOD_ONE = {GOOD: BORN}
+ROLLED_BACK = {aside_label(): Quarantine(By.OPERATOR, BORN, "it leaks").write()}
+
+
+class _Scene:
+    """Versions of ``db`` with labels of their own, a service ``api``, and an operator.
+
+    A bridge leads, and finds Vault sealed.
+    """
+
+    def __init__(
+        self,
+        *labels: dict[str, str],
+        has_state: bool = True,
+        led: bool = True,
+        sealed: bool = False,
+    ) -> None:
+        self.clock = clock = Clock()
+        fake = FakeSwarm(clock)
+        self.api = fake.deploy("api", 1, "pause")
+        if has_state:
+            fake.create_config(state_config_name("default"), b"", {})
+        if led:
+            holder = Holder(id="1", host="m1", process="", configuration="", at=clock.text)
+            seen = {EVERYTHING: Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed")}
+            leads = {HOLDER: holder.write(), SEEN: write_seen(seen)}
+            fake.create_config(lease_config_name("default"), b"", leads)
+        for version, more in enumerate(labels, 1):
+            made = secret_of(version, labels=more)
+            fake.create_secret(made.name, Concealed(b"x"), made.labels)
+        self.operator = Operator(cast("Swarm", fake), desired_of("api"), clock=clock)
+        self.swarm = fake
+
+    def deploys(self, version: int) -> None:
+        """Add a service that has a version."""
+        secrets = self.swarm.secrets()
+        (found,) = (raw["ID"] for raw in secrets if raw["Spec"]["Name"] == f"db_v{version}")
+        file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
+        used = {"SecretID": found, "SecretName": f"db_v{version}", "File": file}
+        self.swarm.deploy(f"on_{version}", 1, "pause", secrets=[used])
+
+    def follow(self, timeout: float, told: list[str] | None = None) -> Plan:
+        """Wait until what was asked for is carried out."""
+        tell = (told if told is not None else []).append
+        swarm, desired = cast("Swarm", self.swarm), desired_of("api")
+        return follow(swarm, desired, "db", timeout, tell=tell, clock=self.clock)
+
+    def look(self) -> SwarmView:
+        """Return what a bridge sees."""
+        return look_at_swarm(cast("Swarm", self.swarm), "default", 0.0)
+
+    def failed(self) -> dict[str, str]:
+        """Return the label of a version that the service failed on."""
+        return {aside_label(self.api): Quarantine(By.FAILURE, BORN, "task: exit 3").write()}
+
+
+def _failed() -> dict[str, str]:
+    return _Scene().failed()
+
+
+def test_the_way_back_to_what_may_not_work_is_no_silent_one() -> None:
+    scene = _Scene(GOOD_ONE | {UNUSED: BORN}, _failed(), {FAILED: BORN}, GOOD_ONE, GOOD_ONE)
+    rollback = scene.operator.rollback
+    assert "no longer used since" in rollback("db", 1, "")
+    assert "set aside for api, and is used there again: task: exit 3" in rollback("db", 2, "")
+    assert "has failed on db_v3" in rollback("db", 3, "")
+    assert (
+        rollback("db", None, "")
+        == "Services will be rolled back to version 4 of db and stay there."
+    )
+
+
+def test_no_version_is_named_that_there_is_not() -> None:
+    for labels, named in (((GOOD_ONE,), ""), ((_failed(), GOOD_ONE), "`--to 1` goes back to")):
+        with pytest.raises(WishRefused, match="no earlier version") as refused:
+            _Scene(*labels).operator.rollback("db", None, "")
+        assert ("--to" in refused.value.hint, named in refused.value.hint) == (bool(named), True)
+
+
+def test_who_gives_the_wrong_command_is_told_the_right_one() -> None:
+    failed = _Scene(GOOD_ONE, _failed()).operator
+    assert "stays set aside for api after a failure" in failed.resume("db", "")
+    assert "`vault-bridge retry db`" in failed.resume("db", "")
+    assert failed.retry("db", "") == "What failed of db will be retried."
+    rolled_back = _Scene(GOOD_ONE, ROLLED_BACK).operator
+    with pytest.raises(WishRefused, match="`vault-bridge resume db` undoes the rollback"):
+        rolled_back.retry("db", "")
+    assert rolled_back.resume("db", "") == "No longer set aside by an operator: db_v2."
+    both = _Scene(GOOD_ONE, _failed(), ROLLED_BACK).operator
+    assert "db_v3 stays set aside by an operator" in both.retry("db", "")
+    assert "No longer set aside by an operator: db_v3." in both.resume("db", "")
+
+
+def test_a_command_is_told_what_it_cancels() -> None:
+    operator = _Scene(GOOD_ONE, {}).operator
+    operator.rollback("db", None, "")
+    with pytest.raises(WishRefused, match="waits for approval"):
+        operator.approve("db", "", all_waves=True)
+    assert "This cancels `rollback`" in operator.resume("db", "")
+    operator.approve("db", "", all_waves=True)
+
+
+def test_one_approval_is_enough_for_all() -> None:
+    scene = _Scene(GOOD_ONE, {})
+    limited = replace(desired_of("api"), max_services=1)
+    operator = Operator(cast("Swarm", scene.swarm), limited, clock=scene.clock)
+    assert operator.approve("", "") == "Version 2 of db may be rolled."
+    assert scene.look().approvals["db"].version == 2
+    done = _Scene(GOOD_ONE)
+    with pytest.raises(WishRefused, match="no version of any secret waits"):
+        Operator(cast("Swarm", done.swarm), limited, clock=done.clock).approve("", "")
+
+
+def test_a_rollback_leaves_the_version_that_a_pending_command_brings_back() -> None:
+    operator = _Scene(GOOD_ONE, GOOD_ONE, ROLLED_BACK).operator
+    assert "version 1" in operator.rollback("db", None, "")
+    operator.resume("db", "")
+    assert "version 2" in operator.rollback("db", None, "")
+
+
+def test_the_end_of_one_pause_does_not_hide_that_all_are_paused() -> None:
+    """Whoever resumes one secret in an incident must not go away believing that it is rolled."""
+    operator = _Scene(GOOD_ONE).operator
+    operator.pause("", "a freeze")
+    operator.pause("db", "")
+    assert "All secrets are still paused" in operator.resume("db", "")
+    with pytest.raises(
+        WishRefused, match=r"all secrets are paused .*: a freeze: `vault-bridge resu"
+    ):
+        operator.resume("db", "")
+    assert operator.resume("", "") == "The rolls of all secrets continue."
+
+
+@pytest.mark.parametrize(("paused", "name"), [("", ""), ("db", ""), ("db", "db")])
+def test_a_rollback_goes_on_after_the_pause_that_held_it(paused: str, name: str) -> None:
+    """Only another `resume` undoes it."""
+    scene = _Scene(GOOD_ONE, ROLLED_BACK)
+    scene.operator.pause(paused, "a freeze")
+    said = scene.operator.resume(name, "")
+    command = f"vault-bridge resume {name}".rstrip()
+    assert f"db goes on. Still set aside: db_v2. Another `{command}` undoes it." in said
+    view = scene.look()
+    assert (view.pauses, view.wishes) == ({}, {})
+    assert scene.operator.resume(name, "") == "No longer set aside by an operator: db_v2."
+    assert scene.look().wishes["db"].do == Do.RESUME
+
+
+def test_the_end_of_a_pause_cancels_no_rollback_that_waits_for_a_bridge() -> None:
+    scene = _Scene(GOOD_ONE, {})
+    scene.operator.pause("db", "")
+    scene.operator.rollback("db", None, "")
+    assert "The rollback of db goes on. Another" in scene.operator.resume("db", "")
+    assert scene.look().wishes["db"].do == Do.ROLLBACK
+    assert "This cancels `rollback` of db" in scene.operator.resume("", "")
+
+
+@pytest.mark.parametrize(("paused", "resume"), [("", "resume"), ("db", "resume db")])
+def test_a_command_that_a_pause_holds_up_names_it(paused: str, resume: str) -> None:
+    """A rollback that follows it is not held up."""
+    operator = _Scene(GOOD_ONE, _failed()).operator
+    operator.pause(paused, "it leaks")
+    held = f": it leaks. No service is rolled before `vault-bridge {resume}`."
+    assert held in operator.retry("db", "")
+    assert "paused" not in operator.rollback("db", 1, "")
+
+
+def test_no_rollback_ends_where_the_state_is_lost() -> None:
+    """Everything is held then, as by a pause."""
+    scene = _Scene(GOOD_ONE, ROLLED_BACK, has_state=False)
+    assert "The rollback of db goes on" in scene.operator.resume("", "")
+    assert (scene.look().has_state, scene.look().wishes) == (True, {})
+
+
+def test_where_nothing_is_held_nothing_continues() -> None:
+    operator = _Scene(GOOD_ONE).operator
+    assert operator.resume("db", "") == "db is neither paused nor rolled back."
+    assert operator.resume("", "") == "No secret is paused or rolled back."
+
+
+def test_who_gives_a_command_learns_at_once_that_no_bridge_runs() -> None:
+    scene = _Scene(GOOD_ONE, GOOD_ONE, led=False)
+    operator = scene.operator
+    sync = "`vault-bridge sync` carries it out"
+    for said in (
+        operator.rollback("db", None, ""),
+        operator.resume("", ""),
+        operator.adopt({}, ""),
+    ):
+        assert f"No bridge is running: {sync}." in said
+    with pytest.raises(NotFollowed, match="no bridge is running, and db waits for") as refused:
+        scene.follow(1e9)
+    assert refused.value.hint == sync
+
+
+def test_what_vault_holds_up_is_told_with_the_cause() -> None:
+    """Of what needs Vault alone: a rollback does not."""
+    for ask, cause in (("resync", "`: Vault is sealed"), ("retry", "`")):
+        scene, told = _Scene(_failed()), list[str]()
+        getattr(scene.operator, ask)("db", "")
+        with pytest.raises(NotFollowed, match=f"the bridge to carry out `{ask}{cause}"):
+            scene.follow(0.0, told)
+        assert told == [f"Waiting for the bridge to carry out `{ask}{cause}."]
+
+
+def test_a_command_waits_while_the_managers_elect_a_leader(monkeypatch: pytest.MonkeyPatch) -> None:
+    """But not for ever, nor longer than it was told to."""
+    scene, told = _Scene(GOOD_ONE), list[str]()
+    away, list_tasks = [1.0] * 3, scene.swarm.tasks
+
+    def tasks() -> Any:
+        if away:
+            scene.clock.now += away.pop()
+            raise SwarmUnreachable("the swarm has no leader just now")
+        return list_tasks()
+
+    monkeypatch.setattr(scene.swarm, "tasks", tasks)
+    monkeypatch.setattr(follow_wish, "LOOK", 0.0)
+    monkeypatch.setattr(follow_wish, "decide", lambda *_: Plan(chains=(), holds=(), conditions=()))
+    assert scene.follow(30.0, told).finished
+    assert told == ["Waiting for the swarm: the swarm has no leader just now."]
+    for timeout, took in ((30.0, 31.0), (1e9, 61.0)):
+        away.append(took)
+        with pytest.raises(SwarmUnreachable):
+            scene.follow(timeout)
+
+
+def _rolling(*services: str) -> Plan:
+    conditions = tuple(
+        ServiceCondition(name=name, version=1, state=State.ROLLING, reason=Reason.ROLLING)
+        for name in services
+    )
+    db = Condition(
+        name="db",
+        state=State.ROLLING,
+        reason=Reason.ROLLING,
+        message="",
+        vault_version=2,
+        running_version=1,
+        services=conditions,
+    )
+    return Plan(chains=(), holds=(), conditions=(db,))
+
+
+def test_a_line_is_printed_only_where_something_new_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    looks = [("api",), ("api", "worker"), ("worker",), ("api", "worker"), ()]
+    plans = iter([_rolling(*services) for services in looks])
+    monkeypatch.setattr(follow_wish, "decide", lambda *_: next(plans))
+    monkeypatch.setattr(follow_wish, "LOOK", 0.0)
+    told: list[str] = []
+    _Scene(GOOD_ONE).follow(1.0, told)
+    assert told == ["Waiting for services: api.", "Waiting for services: api, worker."]
+
+
+def test_no_service_goes_back_that_is_there() -> None:
+    scene = _Scene(GOOD_ONE, GOOD_ONE, {})
+    scene.deploys(2)
+    said = scene.operator.rollback("db", 2, "")
+    assert said.startswith("Services have version 2 of db already, and stay there. Another")
+    assert "will be rolled back to version 1" in scene.operator.rollback("db", 1, "")
+    scene.deploys(3)
+    assert "will be rolled back to version 2" in scene.operator.rollback("db", 2, "")
+
+
+def test_what_failed_is_not_retried_where_a_corrected_version_is_newer() -> None:
+    said = _Scene(GOOD_ONE, _failed(), {}).operator.retry("db", "")
+    assert said == "No service is rolled to db_v2 again: db_v3 is newer."
+
+
+@pytest.mark.parametrize(("name", "whose"), [("db", "db is"), ("", "Everything is")])
+def test_a_pause_that_is_repeated_keeps_its_reason_and_time(name: str, whose: str) -> None:
+    scene = _Scene(GOOD_ONE)
+    scene.operator.pause(name, "a freeze")
+    first = scene.look().pauses
+    scene.clock.now += 60
+    said = scene.operator.pause(name, "")
+    assert said.startswith(f"{whose} already paused since {first[name].at}: a freeze; ")
+    assert scene.look().pauses == first
+    scene.operator.pause(name, "a longer one")
+    assert scene.look().pauses[name].why == "a longer one"
+
+
+def test_what_has_the_configured_content_is_not_recreated() -> None:
+    shape = desired_of("api").secrets[0].content.shape
+    same = _Scene({SHAPE: shape}, led=False).operator
+    assert same.resync("db", "") == "db_v1 has the configured content already: nothing changes."
+    for labels in ({SHAPE: "json"}, {}, {SHAPE: shape} | _failed()):
+        assert "will be recreated" in _Scene(labels).operator.resync("db", "")
+
+
+def test_a_rotation_that_waits_for_a_window_says_so_at_once() -> None:
+    """After a leak that matters."""
+    scene = _Scene()
+    closed = Rollout(windows=(Window.read("Mon 00:00-00:01", "UTC"),))
+    desired = desired_of(secrets=[leased("api")], rollout=closed)
+    operator = Operator(cast("Swarm", scene.swarm), desired, clock=scene.clock)
+    assert "It waits for a window until " in operator.rotate("db", "", at_once=True, first=False)
+    assert "window" not in operator.rotate("db", "", at_once=True, first=True)
+
+
+def test_what_the_bridge_still_has_in_its_configuration_may_not_be_forgotten() -> None:
+    """Typical: the entry is taken out, and the bridge has not read the file again."""
+    operator = Operator(
+        cast("Swarm", _Scene(GOOD_ONE).swarm), desired_of(secrets=[leased("api", name="x")])
+    )
+    assert "The bridge on m1 has another configuration" in operator.forget("db", "")

@@ -1,0 +1,319 @@
+"""Whoever asks over HTTP gets an answer, whatever others do, and sees nothing without the token."""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import json
+import socket
+import ssl
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bridge.check.http_server import check_http
+from bridge.model.configuration.settings import HttpSettings
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reporting.findings import Level
+from bridge.publish import routes, web, web_server
+from bridge.publish.host_names import is_our_name
+from bridge.publish.web_server import PLACES
+from bridge.report.http.answers import Answer, Known
+from tests.support.certificates import Authority
+from tests.support.processes import eventually, free_port
+from tests.support.shown import TOKEN, Shown
+
+LARGE = b"x" * (8 << 20)
+"""More than the buffers of both sides hold."""
+
+
+ASKS_MUCH = b"GET /large HTTP/1.1\r\nHost: localhost\r\n\r\n"
+ASKS_HALF = b"GET /livez HTTP/1.1\r\nHost:"
+
+
+@pytest.mark.parametrize(
+    ("host", "listens_on", "ours"),
+    [
+        ("localhost:9180", "127.0.0.1", True),
+        ("bridge.localhost", "127.0.0.1", True),
+        ("127.0.0.1:9180", "127.0.0.1", True),
+        ("[::1]:9180", "::1", True),
+        ("10.0.0.5", "127.0.0.1", True),
+        ("", "127.0.0.1", True),
+        ("Manager-1.example.net.:9180", "manager-1.example.net", True),
+        ("manager-1.example.net", "0.0.0.0", True),
+        ("evil.example:9180", "127.0.0.1", False),
+        ("localhost.evil.example", "127.0.0.1", False),
+        ("127.0.0.1.evil.example", "127.0.0.1", False),
+        ("evil.example", "manager-1.example.net", False),
+        ("[::1", "127.0.0.1", False),
+    ],
+)
+def test_a_name_may_be_that_of_a_site(host: str, listens_on: str, *, ours: bool) -> None:
+    assert is_our_name(host, listens_on) == ours
+
+
+def _received(client: socket.socket) -> bytes:
+    parts = []
+    with suppress(ConnectionResetError):
+        while part := client.recv(1 << 20):
+            parts.append(part)
+    return b"".join(parts)
+
+
+class _Tls:
+    """A certificate, which can be renewed by another authority."""
+
+    def __init__(self, folder: Path) -> None:
+        self.certificate, self.key = folder / "tls.pem", folder / "tls.key"
+        self.keys = {"cert_file": str(self.certificate), "key_file": str(self.key)}
+        self._folder = folder
+
+    def renew(self, name: str) -> ssl.SSLContext:
+        """Put another pair in place; returns what trusts that alone."""
+        authority = Authority(self._folder / name)
+        for file, new in zip((self.certificate, self.key), authority.issue(name), strict=True):
+            file.write_bytes(new.read_bytes())
+        return ssl.create_default_context(cafile=str(authority.file))
+
+
+@pytest.fixture
+def tls(tmp_path: Path) -> _Tls:
+    return _Tls(tmp_path)
+
+
+@pytest.fixture
+def shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shown]:
+    def large(_: Known) -> Answer:
+        return Answer(200, "text/plain", LARGE)
+
+    def broken(_: Known) -> Answer:
+        raise ValueError(TOKEN)
+
+    def query(known: Known) -> Answer:
+        return Answer.of_text(known.query)
+
+    whole = routes.pages
+    more = {"/large": large, "/broken": broken, "/query": query}
+    monkeypatch.setattr(routes, "pages", lambda metrics: {**whole(metrics), **more})
+    monkeypatch.setattr(web, "RETRY", 0.05)
+    made = Shown(tmp_path)
+    yield made
+    made.outlet.close()
+    assert TOKEN not in str(made.log.lines)
+
+
+def test_it_answers_what_it_knows_and_nothing_else(shown: Shown) -> None:
+    shown.configure()
+    status, headers, body = shown.get("/livez")
+    assert (status, body) == (200, b"starts: the first cycle has not ended yet\n")
+    assert headers["connection"] == "close"
+    assert headers["cache-control"] == "no-store"
+    assert "server" not in headers
+    status, head, body = shown.get("/livez", "HEAD")
+    assert (status, head, body) == (200, {**headers, "date": head["date"]}, b"")
+    assert shown.get("/livez?x=1")[0] == 200
+    assert shown.get("/etc/passwd")[0] == 404
+    assert shown.get("/livez", "POST", b"{}")[0] == 405
+    assert shown.get("/livez", "GET", b"a body")[0] == 413
+    status, _, body = shown.get("/broken")
+    assert status == 500
+    assert TOKEN.encode() not in body
+    shown.get("/broken")
+    assert len(shown.log.of("http_page_failed")) == 1
+
+
+def test_a_bridge_is_ready_when_it_has_what_it_needs(shown: Shown) -> None:
+    shown.configure()
+    status, _, body = shown.get("/readyz")
+    assert status == 503
+    assert json.loads(body)["reasons"] == ["no cycle has ended yet"]
+    stands_by = CycleReport(at=time.time(), took=0.1, leader="other-host")
+    shown.outlet.publish(stands_by)
+    status, _, body = shown.get("/readyz")
+    assert (status, json.loads(body)["role"]) == (200, "stands by")
+    status, _, body = shown.get("/status.json")
+    assert status == 503
+    assert "other-host" in json.loads(body)["message"]
+    shown.pulse.refused = ("bridge.yaml:3: secrets: it is not taken",)
+    status, _, body = shown.get("/readyz")
+    assert status == 503
+    assert "it is not taken" in json.loads(body)["reasons"][0]
+    shown.pulse.refused = ()
+    shown.outlet.publish(replace(stands_by, trouble="no usable answer from the engine"))
+    assert json.loads(shown.get("/readyz")[2])["reasons"] == ["no usable answer from the engine"]
+
+
+def test_the_status_page_is_there_with_its_policy_and_compressed(shown: Shown) -> None:
+    shown.configure()
+    shown.outlet.publish(CycleReport(at=time.time(), took=0.1, leader="other-host"))
+    shown.pulse.ended(1.0, "other-host", None)
+    status, headers, plain = shown.get("/?q=a&state=needs")
+    assert status == 200
+    assert b"the one on other-host leads" in plain
+    assert headers["content-type"] == "text/html; charset=utf-8"
+    assert headers["content-security-policy"].startswith("default-src 'none'; ")
+    assert "content-encoding" not in headers
+    takes: dict[str, Any] = {"accept-encoding": "br, gzip"}
+    _, headers, packed = shown.get("/", **takes)
+    assert headers["content-encoding"] == "gzip"
+    assert len(packed) < len(plain) / 2
+    assert b"the one on other-host leads" in gzip.decompress(packed)
+    assert shown.get("/query?q=a+b")[2] == b"q=a+b\n"
+    assert "content-encoding" not in shown.get("/query?q", **takes)[1]
+
+
+def test_slow_clients_keep_nobody_out(shown: Shown) -> None:
+    """More of them than there are places: some send nothing, some half, and some read nothing."""
+    shown.configure()
+    with ExitStack() as clients:
+        for _ in range(PLACES // 2):
+            for words in (
+                b"",
+                b"GET /livez HTTP/1.1\r\nHost:",
+                b"GET /large HTTP/1.1\r\nHost: localhost\r\n\r\n",
+            ):
+                clients.enter_context(shown.client(words))
+            assert shown.get("/livez")[0] == 200
+        assert len(shown.get("/large")[2]) == len(LARGE)
+        eventually(lambda: 0 < shown.open_connections() <= PLACES)  # some are just being closed
+
+
+def test_slow_clients_of_tls_keep_nobody_out(shown: Shown, tls: _Tls) -> None:
+    trusting = tls.renew("first")
+    shown.configure(**tls.keys)
+    with ExitStack() as clients:
+        for _ in range(PLACES):
+            clients.enter_context(shown.client(b""))
+            clients.enter_context(shown.client(b"\x16\x03\x01"))
+        clients.enter_context(shown.client(b"GET / HTTP/1.1\r\n\r\n"))
+        assert shown.get("/livez", tls=trusting)[0] == 200
+        eventually(lambda: 0 < shown.open_connections() <= PLACES)  # some are just being closed
+
+
+def test_no_connection_is_open_for_ever(shown: Shown, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(web_server, "PATIENCE", 0.1)
+    shown.configure()
+    with shown.client() as idle, shown.client(ASKS_MUCH) as deaf:
+        assert idle.recv(1) == b""
+        assert len(_received(deaf)) < len(LARGE)
+
+
+def test_a_renewed_certificate_is_used_and_a_bad_one_never(shown: Shown, tls: _Tls) -> None:
+    first = tls.renew("first")
+    shown.configure(**tls.keys)
+    assert shown.get("/livez", tls=first)[0] == 200
+    key = tls.key.read_bytes()
+    tls.key.write_text("-----BEGIN PRIVATE KEY-----\n")
+    assert shown.get("/livez", tls=first)[0] == 200
+    assert len(shown.log.of("http_file_rejected")) == 1
+    tls.key.write_bytes(key)
+    second = tls.renew("second")
+    assert shown.get("/livez", tls=second)[0] == 200
+    with pytest.raises(ssl.SSLCertVerificationError):
+        shown.get("/livez", tls=first)
+
+
+def test_a_site_whose_name_points_to_this_machine_reads_nothing(shown: Shown) -> None:
+    shown.configure()
+    status, _, body = shown.get("/livez", Host="evil.example")
+    assert (status, b"http.token_file" in body) == (421, True)
+    assert shown.get("/livez", Host="localhost")[0] == 200
+
+
+def test_nothing_is_shown_without_the_token(shown: Shown) -> None:
+    file = shown.folder / "token"
+    file.write_text(f"{TOKEN}\n")
+    shown.configure(token_file=str(file))
+    status, headers, body = shown.get("/livez", Host="bridge.example.net")
+    assert (status, "cycle" in body.decode()) == (401, False)
+    assert headers["www-authenticate"] == 'Basic realm="vault-bridge", charset="UTF-8"'  # the last
+    for wrong in ("Bearer", "Bearer x", f"Bearer {TOKEN}x", f"Digest {TOKEN}", "Basic ?", TOKEN):
+        assert shown.get("/livez", Authorization=wrong)[0] == 401
+    assert shown.get("/unknown", Authorization="Bearer x")[0] == 401
+    assert shown.get("/livez", Authorization=f"Bearer {TOKEN}")[0] == 200
+    basic = base64.b64encode(f"anybody:{TOKEN}".encode()).decode()
+    assert shown.get("/livez", Authorization=f"Basic {basic}")[0] == 200
+    file.write_text("another")
+    assert shown.get("/livez", Authorization=f"Bearer {TOKEN}")[0] == 401
+    assert shown.get("/livez", Authorization="Bearer another")[0] == 200
+
+
+def test_check_names_a_file_that_cannot_be_used(tmp_path: Path, tls: _Tls) -> None:
+    trusted = HttpSettings(host="0.0.0.0", port=1)
+    tls.renew("first")
+    token = tmp_path / "token"
+    token.write_text(TOKEN)
+    certificate, key = tls.keys["cert_file"], tls.keys["key_file"]
+    whole = replace(trusted, cert_file=certificate, key_file=key, token_file=str(token))
+    (finding,) = check_http(whole)
+    assert finding.level == Level.OK
+    assert finding.message == "answers for other machines too, with TLS; a token is needed"
+    for broken in (
+        replace(whole, token_file=f"{tmp_path}/none"),
+        replace(whole, key_file=str(token)),
+        replace(whole, cert_file=f"{tmp_path}/none"),
+    ):
+        (finding,) = check_http(broken)
+        assert finding.level == Level.ERROR
+        assert str(tmp_path) in finding.message
+        assert TOKEN not in finding.message
+
+
+@contextmanager
+def _taken(port: int) -> Iterator[None]:
+    with socket.create_server(("127.0.0.1", port)):
+        yield
+
+
+def test_it_listens_as_soon_as_it_can(shown: Shown) -> None:
+    with _taken(shown.port):
+        shown.outlet.configure(shown.configuration(listen=f":{shown.port}"))
+        eventually(lambda: bool(shown.log.of("http_failed")))
+    shown.wait()
+    assert shown.get("/livez")[0] == 200
+    (line,) = shown.log.of("http_failed")
+    assert "Address already in use" in line["message"]
+
+
+def test_it_waits_for_its_files(shown: Shown) -> None:
+    file = shown.folder / "not-yet"
+    shown.outlet.configure(shown.configuration(listen=f":{shown.port}", token_file=str(file)))
+    eventually(lambda: bool(shown.log.of("http_failed")))
+    file.write_text(TOKEN)
+    shown.wait()
+    assert shown.get("/livez", Authorization=f"Bearer {TOKEN}")[0] == 200
+
+
+def test_it_follows_its_configuration(shown: Shown) -> None:
+    shown.configure()
+    former = shown.port
+    shown.configure()
+    assert len(shown.log.of("http_listening")) == 1  # the same server goes on
+    shown.port = free_port()
+    shown.outlet.configure(shown.configuration(listen=f":{shown.port}"))
+    shown.wait(2)
+    assert shown.get("/livez")[0] == 200
+    with _taken(former):
+        pass
+    configuration = shown.configuration(listen=":1")
+    settings = replace(configuration.settings, http=None)
+    shown.outlet.configure(replace(configuration, settings=settings))
+    with _taken(shown.port):
+        pass
+
+
+def test_it_listens_on_any_network_that_it_is_told(shown: Shown) -> None:
+    shown.outlet.configure(shown.configuration(listen=f"[::1]:{shown.port}"))
+    shown.wait()
+    (line,) = shown.log.of("http_listening")
+    assert line["address"] == f"http://[::1]:{shown.port}"
+    for times, everywhere in enumerate(("0.0.0.0", "[::]"), 2):
+        shown.outlet.configure(shown.configuration(listen=f"{everywhere}:{shown.port}"))
+        shown.wait(times)
+        assert shown.get("/livez")[0] == 200

@@ -1,0 +1,114 @@
+"""Ready is a bridge that can rotate, and whose rotations do not fail."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.reporting.vitals import STUCK, Vitals
+from bridge.model.stored.audit_head import AuditHead
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.vault.view import NOT_YET, Unreadable
+from bridge.report.http.answers import Known
+from bridge.report.http.probes import NO_FAILURE, livez, readyz, status
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    identity,
+    plan_of,
+    secret_of,
+    service_of,
+    wanted,
+    world_of,
+)
+from tests.unit.report.metrics.test_exporter import SETTINGS
+
+SHAPE = wanted("db").content.shape
+AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
+WORLD = world_of(document(1), [secret_of(1)], [service_of("api", "db_v1")])
+
+
+def _known(world: World = WORLD, *holds: Hold) -> Known:
+    plan = plan_of(desired_of("api"), world)
+    plan = replace(plan, holds=(*plan.holds, *holds))
+    report = CycleReport(at=NOW, took=0.1, world=world, plan=plan)
+    return Known(
+        now=NOW,
+        desired=desired_of("api"),
+        settings=SETTINGS,
+        vitals=Vitals(at=0.0, cycles=1),
+        age=1.0,
+        report=report,
+        seen=report,
+    )
+
+
+def _ready(known: Known) -> dict[str, Any]:
+    answer = readyz(known)
+    found: dict[str, Any] = json.loads(answer.body)
+    assert found["ready"] == (answer.status == 200) == (not found["reasons"])
+    return found
+
+
+def test_a_bridge_that_rotates_is_ready() -> None:
+    assert _ready(_known()) == {"ready": True, "role": "leads", "reasons": [], "notes": []}
+
+
+def test_a_bridge_that_lost_the_lease_to_nobody_yet_does_not_lead() -> None:
+    known = replace(_known(), report=CycleReport(at=NOW, took=0.1), seen=None)
+    assert _ready(known)["role"] == "stands by"
+    assert json.loads(status(known).body)["message"] == "this bridge stands by"
+
+
+def test_a_vault_that_is_known_to_be_away_is_a_note_and_one_never_asked_is_none() -> None:
+    """Neither a restart nor another bridge brings it back."""
+    away = _ready(_known(world_of(AWAY)))
+    assert away["ready"]
+    assert away["notes"] == ["Vault cannot be used: Vault is sealed"]
+    never = _ready(_known(world_of(NOT_YET)))
+    assert never["reasons"] == ["Vault has not been asked yet"]
+
+
+@pytest.mark.parametrize("reason", Reason)
+@pytest.mark.parametrize("waits", [False, True])
+def test_what_needs_somebody_is_named_and_what_passes_or_is_wanted_is_not(
+    reason: Reason, *, waits: bool
+) -> None:
+    hold = Hold(secret="db", service="api", reason=reason, message="why", waits=waits)
+    found = _ready(_known(WORLD, hold))
+    fine = waits or reason in NO_FAILURE
+    assert found["reasons"] == ([] if fine else [f"db on api: why ({reason})"])
+
+
+def test_a_version_without_the_field_makes_a_bridge_unready() -> None:
+    """As `status` shows it: the secret is held, and nobody but a person helps."""
+    refused = Verdict(identity(2), SHAPE, Reason.FIELD_MISSING, "it has no field password")
+    world = world_of(
+        document(2), [secret_of(1)], [service_of("api", "db_v1")], verdicts={"db": refused}
+    )
+    (why,) = _ready(_known(world))["reasons"]
+    assert "FieldMissing" in why
+
+
+def test_a_bridge_that_rotates_nothing_for_want_of_evidence_is_not_ready() -> None:
+    services = [service_of("api", "db_v1")]
+    for holds in (True, False):
+        head = AuditHead(seq=1, trouble="no space", holds=holds)
+        world = world_of(document(1), [secret_of(1)], services, audit=head)
+        reasons = ["all secrets: no space (AuditUnwritable)"] if holds else []
+        assert _ready(_known(world))["reasons"] == reasons
+
+
+def test_a_bridge_that_is_stuck_is_neither_alive_nor_ready() -> None:
+    stuck = replace(_known(), age=STUCK + 1)
+    assert livez(stuck).status == 503
+    assert "stuck" in _ready(stuck)["reasons"][0]
+    assert livez(_known()).status == 200

@@ -1,0 +1,71 @@
+"""Somebody who watches a terminal reads each fact once, as a sentence."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import EVENTS, Event
+from bridge.report.log.brief_lines import brief
+from bridge.report.remedies import remedy
+
+
+def _line(event: Event, level: str = "warning", **more: Any) -> dict[str, Any]:
+    own = {"timestamp": "t", "instance": "default", "bridge": "vm"}
+    return {**own, "event": event, "level": level, **more}
+
+
+HELD = _line(
+    Event.HELD, secret="db", rotation="db@2-aaaa", reason="VersionDeleted", message="it is deleted"
+)
+UNHEALTHY = _line(
+    Event.STATE,
+    "info",
+    secret="db",
+    state="Degraded",
+    reason="ServiceUnhealthy",
+    message="api: its tasks fail",
+    vault_version=2,
+)
+LISTENING = _line(Event.HTTP_LISTENING, "info", address="http://127.0.0.1:9180")
+
+
+TO_DO = remedy(Reason.VERSION_DELETED, "db", kind="kv")
+
+
+@pytest.mark.parametrize(
+    ("line", "text"),
+    [
+        (
+            HELD,
+            f"! db: it is deleted (VersionDeleted)\n  To do: {TO_DO}",
+        ),
+        (LISTENING, "The bridge answers over HTTP (address http://127.0.0.1:9180)"),
+        (_line(Event.ROLLING, "info", secret="db", service="api", reason="NewVersion"), ""),
+        (_line(Event.STATE, "info", state="Synced", reason="UpToDate"), ""),
+        (UNHEALTHY, "db: api: its tasks fail (ServiceUnhealthy)"),
+        (_line(Event.ROLLING_BACK, secret="db", service="api", reason="GoingBack"), ""),
+        (
+            _line(Event.CYCLE_FAILED, "error", error="KeyError at a.py:1"),
+            f"! A{EVENTS[Event.CYCLE_FAILED].meaning[1:]} (error KeyError at a.py:1)",
+        ),
+    ],
+    ids=lambda value: value["event"] if isinstance(value, dict) else "",
+)
+def test_a_line_of_the_log_as_a_sentence(line: dict[str, Any], text: str) -> None:
+    assert brief({}, table=False)(line) == text
+
+
+def test_what_fails_again_in_the_same_way_is_told_once() -> None:
+    write, other = brief({}, table=False), {**HELD, "message": "it is destroyed"}
+    told = [bool(write(line)) for line in (HELD, HELD, UNHEALTHY, HELD, other, other, LISTENING)]
+    assert told == [True, False, True, True, True, False, True]
+    assert write(LISTENING)  # it is of no secret
+
+
+def test_what_the_table_at_the_end_has_is_not_told_before() -> None:
+    assert brief({}, table=True)(HELD) == ""
+    assert brief({}, table=True)(UNHEALTHY) == ""
+    assert brief({}, table=True)(LISTENING) != ""

@@ -1,0 +1,158 @@
+"""The log says each change once, and what changes for many secrets as one line."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.verdicts import Refusal, Verdict
+from bridge.report.log.changes import MANY, News
+from tests.support.builders import identity, wanted
+
+
+class _Log:
+    def __init__(self) -> None:
+        self.lines: list[tuple[str, dict[str, Any]]] = []
+
+    def info(self, event: str, **fields: Any) -> None:
+        self.lines.append((event, fields))
+
+    warning = info
+
+    def said(self) -> list[str]:
+        """Return the events since the last time."""
+        said = [event for event, _ in self.lines]
+        self.lines.clear()
+        return said
+
+
+def _plan(count: int, *, held: bool, reason: Reason = Reason.VAULT_UNREACHABLE) -> Plan:
+    names = [f"s{n}" for n in range(count)]
+    reason = reason if held else Reason.UP_TO_DATE
+    state = State.HELD if held else State.SYNCED
+    conditions = tuple(
+        Condition(
+            name=name, state=state, reason=reason, message="", vault_version=None, running_version=1
+        )
+        for name in names
+    )
+    holds = (
+        tuple(Hold(secret=name, reason=reason, message="no answer") for name in names)
+        if held
+        else ()
+    )
+    return Plan(chains=(), holds=holds, conditions=conditions)
+
+
+def test_each_change_once() -> None:
+    log = _Log()
+    news = News(log)
+    news.tell(_plan(2, held=False))
+    assert log.said() == ["state", "state"]
+    news.tell(_plan(2, held=False))
+    assert log.said() == []
+    news.tell(_plan(2, held=True, reason=Reason.PATH_MISSING))
+    assert log.said() == ["held", "held"]  # the state is the hold
+    news.tell(_plan(2, held=True, reason=Reason.PATH_MISSING))
+    assert log.said() == []
+    news.tell(_plan(2, held=False))
+    assert log.said() == ["no_longer_held", "no_longer_held"]  # the state is as it was before
+
+
+def test_an_outage_is_one_line_and_so_is_its_end() -> None:
+    log = _Log()
+    news = News(log)
+    for held in (False, True, True, False):
+        news.tell(_plan(2, held=held))
+    assert log.said() == ["state", "state", "held", "no_longer_held"]
+
+
+def test_many_changes_of_one_kind_are_one_line() -> None:
+    log = _Log()
+    news = News(log)
+    for held in (False, True, False):
+        news.tell(_plan(MANY + 1, held=held, reason=Reason.PATH_MISSING))
+    assert log.said() == ["state", "held", "no_longer_held"]
+
+
+def test_a_refusal_that_was_logged_is_not_logged_as_a_hold_too() -> None:
+    log = _Log()
+    news = News(log)
+    news.tell(_plan(1, held=False))
+    refused = CreateSecret(
+        secret="s0",
+        identity=identity(2),
+        content=wanted("s0").content,
+        docker_name="s0_v2",
+        labels={},
+        reason=Reason.NEW_VERSION,
+        why="new",
+    )
+    verdict = Verdict(refused.identity, "", Reason.FIELD_MISSING, "it has no field")
+    news.know(Outcome(refused, Result.REFUSED, "it has no field", verdict))
+    news.tell(_plan(1, held=True, reason=Reason.FIELD_MISSING))
+    assert log.said() == ["state"]
+    news.tell(_plan(1, held=False))
+    assert log.said() == ["no_longer_held"]
+
+
+def test_a_failure_is_one_state_while_the_service_goes_back() -> None:
+    log = _Log()
+    news = News(log)
+    for state, reason in (
+        (State.ROLLING, Reason.ROLLING),
+        (State.DEGRADED, Reason.ROLL_FAILED),
+        (State.ROLLING, Reason.GOING_BACK),
+        (State.DEGRADED, Reason.ROLL_FAILED),
+    ):
+        condition = replace(_plan(1, held=False).conditions[0], state=state, reason=reason)
+        news.tell(Plan(chains=(), holds=(), conditions=(condition,)))
+    assert [fields["state"] for _, fields in log.lines] == ["Rolling", "Degraded"]
+
+
+def test_what_is_overdue_is_logged_once() -> None:
+    log = _Log()
+    news = News(log)
+    notices = [Hold(secret=f"s{n}", reason=Reason.OVERDUE, message="old") for n in range(MANY + 1)]
+    for some in (notices[:1], notices[:1], notices):
+        news.tell(Plan(chains=(), holds=(), conditions=(), notices=tuple(some)))
+    assert log.said() == ["overdue"] * (1 + MANY)
+    news = News(log)
+    news.tell(Plan(chains=(), holds=(), conditions=(), notices=tuple(notices)))
+    ((event, fields),) = log.lines
+    assert (event, fields["count"]) == ("overdue", MANY + 1)
+
+
+def test_a_secret_that_vault_was_not_asked_for_yet_does_not_roll() -> None:
+    """As those of trees when a bridge starts."""
+    log = _Log()
+    news = News(log)
+    plan = _plan(1, held=False)
+    looking = replace(plan.conditions[0], state=State.ROLLING, reason=Reason.LOOKING_AGAIN)
+    news.tell(replace(plan, conditions=(looking,)))
+    assert log.said() == []
+    news.tell(plan)
+    assert log.said() == ["state"]
+
+
+def test_a_hold_is_not_over_while_it_is_tried_again() -> None:
+    """Else each try would be two lines."""
+    log = _Log()
+    news = News(log)
+    refused = _plan(1, held=True, reason=Reason.VAULT_REFUSED)
+    news.tell(refused)
+    trying = replace(
+        _plan(1, held=False), refusals={"s0": Refusal(Reason.VAULT_REFUSED, "no", "", ())}
+    )
+    log.said()
+    news.tell(trying)
+    news.tell(refused)
+    assert "no_longer_held" not in (said := log.said())
+    assert "held" not in said
+    news.tell(_plan(1, held=False))
+    assert "no_longer_held" in log.said()

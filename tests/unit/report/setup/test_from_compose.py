@@ -1,0 +1,148 @@
+"""Entries for what a Compose file refers to."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from bridge.cli import cli
+from bridge.config import load
+from bridge.errors import ConfigError
+from bridge.model.configuration.desired import FileFields
+from bridge.report.setup.from_compose import secrets_of
+
+COMPOSE = """\
+services:
+  api:
+    secrets:
+      - db
+      - {source: key, target: /etc/key.pem, uid: "1000", mode: 0440}
+  worker: {secrets: [{source: db, target: pw}, local, plain]}
+secrets:
+  db: {external: true, name: "shop_db_v${DB_VERSION:?run the bridge first}"}
+  key: {external: {name: tls-key.7}}
+  plain: {external: true}
+  local: {file: ./local}
+"""
+
+
+def test_it_can_be_included(tmp_path: Path) -> None:
+    compose, main = tmp_path / "stack.yml", tmp_path / "bridge.yaml"
+    compose.write_text(COMPOSE)
+    done = CliRunner().invoke(cli, ["config", "convert", str(compose), "--stack", "shop"])
+    assert done.exit_code == 0, done.output
+    assert "not external: local" in done.stderr
+    (tmp_path / "shop.yaml").write_text(done.stdout)
+    main.write_text(
+        "include: [shop.yaml]\n"
+        "vault: {address: 'https://v', auth: {method: token, token_file: t}}\n"
+    )
+    secrets = load(str(main), {}).desired.secrets
+    assert {secret.name: str(secret.source) for secret in secrets} == {
+        "shop_db": "secret/shop/db",
+        "tls-key": "secret/shop/tls-key",
+        "plain": "secret/shop/plain",
+    }
+    files = {(s.name, m.service): m.files for s in secrets for m in s.services}
+    assert files == {
+        ("shop_db", "shop_api"): (FileFields(target="db"),),
+        ("shop_db", "shop_worker"): (FileFields(target="pw"),),
+        ("tls-key", "shop_api"): (FileFields(target="/etc/key.pem", uid="1000", mode=0o440),),
+        ("plain", "shop_worker"): (FileFields(target="plain"),),
+    }
+
+
+def test_secrets_of_takes_parsed_data():
+    secrets, others, _ = secrets_of(yaml.safe_load(COMPOSE), "shop", "{name}", "v")
+    assert secrets[1].files["shop_api"] == {"target": "/etc/key.pem", "uid": "1000", "mode": "0440"}
+    assert others == ("local",)
+
+
+@pytest.fixture
+def convert(tmp_path):
+    def run(*texts, **environ):
+        files = [tmp_path / f"{number}.yml" for number in range(len(texts))]
+        for file, text in zip(files, texts, strict=True):
+            file.write_text(text, encoding="utf-16", newline="\r\n")
+        words = ["config", "convert", *map(str, files), "--stack", "shop"]
+        done = CliRunner().invoke(cli, words, env=environ, catch_exceptions=False)
+        return yaml.safe_load(done.stdout)["secrets"], done.stderr
+
+    return run
+
+
+def named(*names):
+    secrets = {f"k{number}": {"external": True, "name": name} for number, name in enumerate(names)}
+    return yaml.dump({"services": {"api": {"secrets": list(secrets)}}, "secrets": secrets})
+
+
+def using(references):
+    return f"services: {{api: {{secrets: [{references}]}}}}\nsecrets: {{pw: {{external: true}}}}"
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        ("shard_key_1", "shard_key_2"),
+        ("sign-2024", "sign-2025"),
+        ("key_v1", "KEY_v2", "key"),
+        ("a_1", "a_2", "a_1_v3"),
+        ("x" * 55 + "a", "x" * 55 + "b"),
+        ("shop_db.1", "db"),
+    ],
+)
+def test_two_docker_secrets_share_neither_an_entry_nor_a_path(convert, names):
+    entries, said = convert(named(*names))
+    assert len({entry["kv"]["path"] for entry in entries.values()}) == len(names)
+    assert [entry.get("adopt_names", [name])[0] for name, entry in entries.items()] == list(names)
+    assert names[0] in said
+
+
+@pytest.mark.parametrize(
+    ("written", "name"),
+    [("${SITE}_pw_v1", "eu_pw"), ("${PW_NAME:-pw_v3}", "pw"), ("pw_${PW_VERSION}", "pw")],
+)
+def test_variables_in_a_name(convert, written, name):
+    entries, _ = convert(named(written), SITE="eu")
+    assert entries[name]["stack_keys"] == {"shop": ["k0"]}
+
+
+def test_numbers_and_two_targets(convert):
+    entries, said = convert(
+        using("{source: pw, uid: 1000, mode: 400}, {source: pw, target: 1, gid: www}")
+    )
+    files = [{"target": "pw", "uid": "1000", "mode": "0620"}, {"target": "1"}]
+    assert entries["pw"]["services"] == {"shop_api": files}
+    assert "reads 400 as a decimal" in said
+    assert "`gid: www` is left out" in said
+
+
+def test_what_a_second_file_adds_and_drops(convert):
+    second = "services: {api: {extends: base}}\nsecrets: {late: {external: true}}"
+    entries, said = convert(using("pw, {source: pw, target: b}, late"), second)
+    assert list(entries) == ["pw", "late"]
+    assert "0.yml:1: services.api.secrets[0]: left out" in said
+    assert "1.yml:1: services.api.extends: left out" in said
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (named("${SITE}_pw_v1"), r"secrets.k0: no value for \$SITE"),
+        (named("pw_${SERVER}"), r"no value for \$SERVER"),
+        (named("pw_${A"), "cannot read this"),
+        (named("p w"), "cannot be the name"),
+        (using("other"), "'other' is not declared"),
+        (using("pw, pw"), "would be invalid.*given twice"),
+        (using("{source: pw, taget: a}"), "unknown key"),
+        ("services: {api: {secrets\u200b: [pw]}}", "ZERO WIDTH SPACE"),
+        ("services: {api: {secrets: pw}}", "a list is needed"),
+        ("", "no `services`"),
+    ],
+)
+def test_what_cannot_be_converted_is_refused(convert, text, said):
+    with pytest.raises(ConfigError, match=said):
+        convert(text)

@@ -1,0 +1,64 @@
+"""The page and ``status NAME`` list the same marks, each with who, when and why."""
+
+from __future__ import annotations
+
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
+from bridge.model.stored.verdicts import Verdict
+from bridge.model.versions.labels import ASKED
+from bridge.report.status.marks import marks_of
+from bridge.report.status.one_secret import one_json
+from tests.support.builders import (
+    desired_of,
+    document,
+    identity,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
+
+AT = "2026-11-01T00:00:00Z"
+
+
+def test_all_commands_are_listed_that_no_bridge_has_carried_out() -> None:
+    wish = OperatorRequest(
+        do=Do.RETRY, at=AT, then=(OperatorRequest(do=Do.ROTATE, at=AT, to=2, why="it leaked"),)
+    )
+    swarm = world_of(document(1), wishes={"db": wish}).swarm
+    assert [str(mark) for mark in marks_of("db", (), swarm)] == [
+        f"Operator: retry ({AT})",
+        f"Operator: rotate ({AT}): it leaked",
+    ]
+
+
+def test_each_mark_tells_who_wanted_what_and_why() -> None:
+    resumed = {ASKED: OperatorRequest(do=Do.RESUME, at=AT, by="eve@desk").write()}
+    failed = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, AT, "died").write()}
+    world = world_of(
+        document(3),
+        [secret_of(1, labels=resumed), secret_of(2, labels=failed)],
+        [service_of("api", "db_v1")],
+        pauses={"db": Pause(AT, "freeze", "alice@desk")},
+        wishes={
+            "db": OperatorRequest(do=Do.ROLLBACK, at=AT, to=1, by="bob@desk", refused="it is gone")
+        },
+        approvals={"db": Approval(version=2, created="c", at=AT, why="fine", by="carol@desk")},
+        fields={"db": FieldsWish(AT, by="dan@desk")},
+        verdicts={"db": Verdict(identity(3), "", Reason.FIELD_MISSING, "no field password")},
+    )
+    (condition,) = plan_of(desired_of("api"), world).conditions
+    mirrors = world.swarm.mirrors_of("default", "db")
+    shown = one_json(condition, world.swarm, "default")["marks"]
+    assert shown == [str(mark) for mark in marks_of("db", mirrors, world.swarm)]
+    assert shown == [
+        f"Operator alice@desk: pause of this secret ({AT}): freeze",
+        "v3 is refused (FieldMissing): no field password",
+        f"Operator bob@desk: rollback to v1 ({AT})",
+        "Refused: rollback: it is gone",
+        f"Operator carol@desk: approve v2 ({AT}): fine",
+        f"Operator dan@desk: apply file fields ({AT})",
+        f"v2 on api set aside: it failed ({AT}): died",
+        f"Operator eve@desk: resume of v1, which services follow ({AT})",
+    ]

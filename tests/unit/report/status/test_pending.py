@@ -1,0 +1,121 @@
+"""What `status` tells of what nobody has begun: it waits for a bridge, or an operator asked."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.identity import BY_HAND
+from bridge.model.versions.labels import GOOD
+from bridge.report.status.pending import with_who_begins
+from bridge.report.status.table import words_of
+from tests.support.builders import (
+    BORN,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
+from tests.unit.decide.services.test_blame import rolled
+
+OLD = secret_of(1, labels={GOOD: BORN})
+ASIDE = secret_of(2, labels={aside_label(): Quarantine(By.OPERATOR, BORN, "it leaks").write()})
+SERVICES = [service_of(name, "db_v1") for name in ("api", "web")]
+WAITS = "it waits for a bridge, and none runs"
+
+
+def _told(
+    secrets: list[DockerSecret], leader: str = "", **wishes: OperatorRequest
+) -> tuple[State, str]:
+    """Return the state of ``db``, and what `status` prints below its table."""
+    world = world_of(document(2), secrets, SERVICES)
+    plan = with_who_begins(plan_of(desired_of("api", "web"), world), wishes, leader)
+    (condition,) = plan.conditions
+    return condition.state, "\n".join(words_of(condition, holds=plan.holds))
+
+
+@pytest.mark.parametrize(
+    "secrets", [[OLD, secret_of(2)], [OLD], []], ids=["mirrored", "new", "first"]
+)
+def test_where_no_bridge_runs_nothing_is_being_rolled(secrets: list[DockerSecret]) -> None:
+    state, words = _told(secrets)
+    assert state == State.HELD
+    assert f"{WAITS} ({Reason.NO_BRIDGE})\n  To do: `vault-bridge sync`" in words
+    assert words.count("\n") == 1
+    assert _told(secrets, "vm1")[0] == State.ROLLING
+
+
+def test_what_swarm_is_at_goes_on_without_a_bridge() -> None:
+    new = secret_of(2, labels=rolled("api", "db_v1"))
+    service = service_of("api", "db_v2", update=UpdateState.UPDATING)
+    plan = plan_of(desired_of("api"), world_of(document(2), [OLD, new], [service]))
+    assert plan.conditions[0].reason == Reason.ROLLING
+    assert with_who_begins(plan, {}, "").conditions == plan.conditions
+
+
+@pytest.mark.parametrize("leader", ["", "vm1"])
+def test_a_command_that_nobody_carried_out_is_shown_and_not_advised_again(leader: str) -> None:
+    who = "the bridge on vm1 carries it out" if leader else "no bridge runs: `vault-bridge sync`"
+    advice = "`vault-bridge resume db`"
+    assert advice in _told([OLD, ASIDE], leader)[1]
+    state, words = _told([OLD, ASIDE], leader, db=OperatorRequest(do=Do.RESUME, at=BORN))
+    assert state == State.HELD
+    assert words.startswith(f"db: resume is asked for; {who} ({Reason.WISHED})\n")
+    assert "it leaks" in words
+    assert advice not in words
+
+
+def test_a_command_that_cannot_be_carried_out_is_shown_with_the_cause() -> None:
+    plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at=BORN)}
+    (free,) = with_who_begins(plan, wishes, "vm1").conditions
+    (held,) = with_who_begins(plan, wishes, "vm1", {"db": "it is paused"}).conditions
+    assert (free.state, held.state) == (State.ROLLING, State.HELD)
+    assert held.message.endswith("the bridge on vm1 carries it out once it can: it is paused")
+
+
+@pytest.mark.parametrize(
+    ("wish", "to"),
+    [
+        (OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1), "v1"),
+        (OperatorRequest(do=Do.ROLLBACK, at=BORN, to=BY_HAND, secret="old-db"), "old-db"),
+    ],
+)
+def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
+    """Nothing is in order until it is carried out, though every service is on the newest."""
+    world = world_of(document(1), [OLD], SERVICES)
+    plan = plan_of(desired_of("api", "web"), world)
+    assert plan.conditions[0].state == State.SYNCED
+    plan = replace(plan, conditions=(replace(plan.conditions[0], unused=(1,)),))
+    (asked,) = with_who_begins(plan, {"db": wish}, "").conditions
+    assert asked.unused == ()
+    assert (asked.state, asked.message.partition(";")[0]) == (
+        State.HELD,
+        f"rollback to {to} is asked for",
+    )
+
+
+def test_a_command_that_was_refused_is_none() -> None:
+    refused = OperatorRequest(do=Do.RESUME, at=BORN, refused="it cannot be")
+    assert "asked for" not in _told([OLD, ASIDE], db=refused)[1]
+
+
+def test_a_credential_that_has_ended_is_named_beside_the_command() -> None:
+    """Services fail to log in, and a pause holds up what would help."""
+    plan = plan_of(desired_of("api"), world_of(document(1), [OLD], SERVICES))
+    message = "paused, and the credential in use is no longer valid"
+    ended = replace(
+        plan.conditions[0], state=State.HELD, reason=Reason.LEASE_ENDING, message=message
+    )
+    wishes = {"db": OperatorRequest(do=Do.ROTATE, at=BORN)}
+    (told,) = with_who_begins(replace(plan, conditions=(ended,)), wishes, "vm1").conditions
+    assert told.reason == Reason.LEASE_ENDING
+    assert told.message.startswith(f"{message}. rotate is asked for; ")

@@ -1,0 +1,219 @@
+"""What is under way is read from the swarm: each roll from its begin to its end, whoever leads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from bridge.model.cycle.conditions import LeaseCondition
+from bridge.model.cycle.report import CycleReport
+from bridge.model.reasons import State
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import GOOD, ROLL
+from bridge.report.terminal.live_lines import live_lines, roll_line
+from bridge.report.terminal.progress import UnderWay, follow, left_over
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    plan_of,
+    reference,
+    secret_of,
+    service_of,
+    task_of,
+    world_of,
+)
+
+OLD = secret_of(1, labels={GOOD: timestamp(NOW - 900)})
+UPDATING = {"update": UpdateState.UPDATING, "desired_tasks": 2}
+
+
+def record(*, done: bool = False, back: bool = False, before: str = "db_v1") -> dict[str, str]:
+    """Return the label of a roll of ``api`` that was begun 70 s ago."""
+    references = () if back else (reference(before).write(),)
+    at, end = timestamp(NOW - 70), timestamp(NOW) if done else ""
+    roll = RollRecord(before=references, index=9, at=at, done=end, back=back)
+    return {f"{ROLL}id-api": roll.write()}
+
+
+def aside(by: By) -> dict[str, str]:
+    """Return the label that sets a version aside for ``api``."""
+    return {aside_label("id-api"): Quarantine(by, timestamp(NOW - 30), "it failed").write()}
+
+
+def cycle(
+    secrets: Iterable[DockerSecret],
+    services: Iterable[Service],
+    tasks: Iterable[Task] | None = None,
+    *,
+    leader: str = "",
+) -> CycleReport:
+    """Return the report of a cycle that saw this swarm."""
+    services = tuple(services)
+    world = world_of(document(2), secrets, services, tasks)
+    plan = plan_of(desired_of(*(service.name for service in services)), world)
+    return CycleReport(at=NOW, took=0.1, leader=leader, world=world, plan=plan)
+
+
+def lines(seen: UnderWay, width: int = 100, height: int = 30) -> list[str]:
+    """Return what a terminal shows of it."""
+    return [line.rstrip() for line in live_lines(seen, NOW, width, height).plain.split("\n")]
+
+
+def rolling(*, leader: str = "") -> CycleReport:
+    """Return a cycle in which ``api`` has one new task, one old one and one that failed."""
+    api = service_of("api", "db_v2", **UPDATING)
+    tasks = (
+        task_of(api, "db_v2", number=1),
+        task_of(api, "db_v1", number=2),
+        task_of(api, "db_v2", number=3, state="failed", desired_state="shutdown"),
+    )
+    return cycle((OLD, secret_of(2, labels=record())), [api], tasks, leader=leader)
+
+
+def test_a_roll_from_its_begin_to_its_end() -> None:
+    before = follow(UnderWay(), cycle((OLD,), [service_of("api", "db_v1")]), "default")
+    assert (before.rolls, before.ended) == ({}, ())
+    now = follow(before, rolling(leader="vm2"), "default")
+    assert lines(now) == ["~ api       1/2 new, 1 old, 1 failed  1m10s  db_v1 -> v2"]
+    assert now.leader == "vm2"  # it is seen whoever leads
+
+    api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
+    done = secret_of(2, labels={**record(done=True), GOOD: timestamp(NOW)})
+    after = follow(now, cycle((OLD, done), [api]), "default")
+    (roll,) = after.ended
+    assert (after.rolls, lines(after)) == ({}, [""])
+    words = " ".join(roll_line(roll, NOW, 5).plain.split())
+    assert words == "✓ api 2/2 new, 1 failed 1m10s db_v1 -> v2"
+    assert follow(after, cycle((OLD, done), [api]), "default").ended == ()  # it is told once
+
+
+def test_a_retry_does_not_count_what_failed_before_it() -> None:
+    """Whoever had repaired the service looked for a task that still failed."""
+    api = service_of("api", "db_v2", **UPDATING)
+    roll = RollRecord(before=(), index=9, at=timestamp(NOW - 70), started=NOW - 90)
+    tasks = [
+        task_of(api, "db_v2", number=n, state="failed", seen=NOW - ago)
+        for n, ago in ((1, 100), (2, 60))
+    ]
+    again = secret_of(2, labels={f"{ROLL}id-api": roll.write()})
+    now = follow(UnderWay(), cycle((OLD, again), [api], tasks), "default")
+    assert now.rolls["api"].failed == 1
+
+
+def test_a_roll_that_failed_is_one_line_until_the_service_is_back() -> None:
+    now = follow(UnderWay(), rolling(), "default")
+    failed = secret_of(2, labels=aside(By.FAILURE))
+    api = service_of("api", "db_v1", update=UpdateState.UPDATING)
+    going_back = cycle((secret_of(1, labels=record(back=True)), failed), [api])
+    now = follow(now, going_back, "default")
+    (line,) = lines(now)
+    assert line.startswith("x api")
+    assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
+    assert now.ended == ()
+    api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
+    back = secret_of(1, labels={**record(done=True), GOOD: timestamp(NOW)})
+    (roll,) = follow(now, cycle((back, failed), [api]), "default").ended
+    assert (roll.well, roll.note) == (False, "rolled back")
+    # A bridge that was started in between says the same of it.
+    assert lines(follow(UnderWay(), going_back, "default")) == [line]
+
+
+def test_an_operators_way_back_is_no_failure() -> None:
+    api = service_of("api", "db_v1", update=UpdateState.UPDATING)
+    aside_now = secret_of(2, labels=aside(By.OPERATOR))
+    report = cycle((secret_of(1, labels=record(back=True)), aside_now), [api])
+    (line,) = lines(follow(UnderWay(), report, "default"))
+    assert line.startswith("~ api")
+    assert line.endswith("db_v2 -> v1")
+
+
+def test_a_service_that_fails_on_what_an_operator_chose_is_no_success() -> None:
+    """The failure is the latest mark, so it is why the service goes on to an older version."""
+    chosen = {
+        aside_label("id-api"): Quarantine(By.FAILURE, timestamp(NOW - 5), "it failed").write()
+    }
+    secrets = (
+        secret_of(1, labels=record(back=True)),
+        secret_of(2, labels=chosen),
+        secret_of(
+            3, labels={aside_label(): Quarantine(By.OPERATOR, timestamp(NOW - 30), "").write()}
+        ),
+    )
+    api = service_of("api", "db_v1", update=UpdateState.UPDATING)
+    now = follow(UnderWay(), cycle(secrets, [api]), "default")
+    (line,) = lines(now)
+    assert line.startswith("x api")
+    assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
+    secrets = (secret_of(1, labels=record(done=True)), *secrets[1:])
+    api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
+    assert [roll.well for roll in follow(now, cycle(secrets, [api]), "default").ended] == [False]
+
+
+def test_what_waits_for_its_turn_is_one_line() -> None:
+    names = [f"s{number}" for number in range(9)]
+    new = secret_of(2)
+    report = cycle((OLD, new), [service_of(name, "db_v1") for name in names])
+    now = follow(UnderWay(), report, "default")
+    assert lines(now) == [
+        "… 9 services wait for their turn: s0, s1, s2, s3, s4 and 4 more",
+    ]
+    words = left_over(now, "Interrupted.")
+    assert "s0, s1, s2, s3, s4 and 4 more keep their former version" in words
+
+
+def test_what_goes_on_without_us() -> None:
+    words = left_over(follow(UnderWay(), rolling(), "default"), "Interrupted.")
+    assert words.startswith("Interrupted. Swarm completes the update of api;")
+    assert words.endswith("`vault-bridge sync` continues.")
+    words = left_over(follow(UnderWay(), rolling(), "default"), "Interrupted.", planned=True)
+    assert words.endswith("Make a new plan for the rest: `vault-bridge plan --out FILE`.")
+    words = left_over(follow(UnderWay(), rolling(leader="vm2"), "default"), "Interrupted.")
+    assert words == "Interrupted. The bridge on vm2 leads and continues: see `vault-bridge status`."
+
+
+def test_a_cycle_that_failed_leaves_what_is_known() -> None:
+    now = follow(UnderWay(), rolling(), "default")
+    now = follow(now, CycleReport(at=NOW, took=0.1, trouble="no answer"), "default")
+    assert [line[:5] for line in lines(now)] == ["~ api", "… no "]
+
+
+def test_a_small_terminal_is_never_exceeded() -> None:
+    """Neither in lines nor in columns; what matters most comes first."""
+    names = [f"a-service-with-a-long-name-{number}" for number in range(40)]
+    services = [service_of(name, "db_v2", update=UpdateState.UPDATING) for name in names]
+    labels = {
+        f"{ROLL}id-{name}": RollRecord(
+            before=(reference("db_v1").write(),), index=9, at=timestamp(NOW)
+        ).write()
+        for name in names
+    }
+    tasks = [task_of(service, "db_v1") for service in services]
+    now = follow(UnderWay(), cycle((OLD, secret_of(2, labels=labels)), services, tasks), "default")
+    for width in (20, 40, 80):
+        for height in (3, 8, 24):
+            shown = lines(now, width, height)
+            assert len(shown) < height
+            assert max(map(len, shown)) < width
+    assert lines(now, 60, 5)[-1] == "… and 38 more services"
+    assert lines(now, 60, 5)[0].startswith("~ a-service-…ng-name-0  ")
+
+
+def test_the_end_of_a_former_credential_is_waited_for_by_name() -> None:
+    """Else somebody would look at an empty terminal until its lease is over."""
+    report = cycle((OLD,), [service_of("api", "db_v1")])
+    assert report.plan
+    leases = tuple(
+        LeaseCondition(
+            version=version, lease_ends=None, custody_ends=None, hard_end=None, next=words
+        )
+        for version, words in ((1, "it is being revoked"), (2, "its lease is renewed"))
+    )
+    (condition,) = report.plan.conditions
+    well = replace(condition, state=State.SYNCED, services=(), leases=leases)
+    plan = replace(report.plan, rolling=True, conditions=(well,))
+    now = follow(UnderWay(), replace(report, plan=plan), "default")
+    assert lines(now) == ["… db: former credential v1: it is being revoked"]

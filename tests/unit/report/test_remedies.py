@@ -1,0 +1,79 @@
+"""What to do about a reason fits what the secret is made from."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.reasons import Reason, State
+from bridge.report.remedies import remedy, remedy_of
+from bridge.report.status.table import words_of
+from bridge.sources.kinds import KINDS
+
+_OF_LEASES = {
+    *(Reason.CREDENTIAL_ENDED, Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.LEASE_ENDING),
+    *(Reason.FORCED_BY_EXPIRY, Reason.GENERATIONS_FAILED, Reason.RENEWAL_FAILED),
+    *(Reason.REVOCATION_FAILED, Reason.FOREIGN_LEASE, Reason.PRECHECK_FAILED),
+    *(Reason.ROLE_MISSING, Reason.CUSTODY_REFUSED),
+}
+_OF_GENERATIONS = {Reason.LEASE_UNSTABLE, Reason.GENERATIONS_FAILED, Reason.PRECHECK_FAILED}
+_OF_VERSIONS = {
+    *(Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED, Reason.VERSION_DESTROYED),
+    *(Reason.NOT_KV_V2, Reason.FIELD_NOT_TEXT, Reason.NOT_BASE64, Reason.CONTENT_DIFFERS),
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "others", "never"),
+    [
+        ("kv", _OF_LEASES, r"vault-bridge rotate|leased|another credential|static|database"),
+        ("kv.lease", _OF_GENERATIONS, r"vault-bridge rotate|static|database\."),
+        ("database", {*_OF_VERSIONS, Reason.VERSION_WENT_BACK}, r"to Vault|write a |kv|static"),
+        ("static", _OF_VERSIONS, r"to Vault|write a |kv|database\.|revocation"),
+    ],
+)
+def test_each_sentence_fits_the_kind_of_source(kind: str, others: set[Reason], never: str) -> None:
+    """Whoever writes values to Vault is not told of leases, nor the other way round.
+
+    Args:
+        others: What does not happen to this kind.
+        never: What makes no sense for it.
+    """
+    texts = {reason: remedy(reason, "db", "api", kind=kind) for reason in set(Reason) - others}
+    assert {reason: text for reason, text in texts.items() if re.search(never, text)} == {}
+
+
+def test_every_kind_is_told_how_another_value_comes() -> None:
+    for kind in KINDS:
+        another = "vault-bridge rotate db" if kind.noun.leased else "to Vault"
+        for reason in (Reason.ROLL_FAILED, Reason.FAILED_ELSEWHERE, Reason.NO_WAY_BACK):
+            assert another in remedy(reason, "db", kind=kind.key)
+
+
+def _failed(name: str, kind: str, *services: str) -> Condition:
+    state, reason = State.DEGRADED, Reason.ROLL_FAILED
+    return Condition(
+        name=name,
+        state=state,
+        reason=reason,
+        message="it failed",
+        vault_version=2,
+        running_version=1,
+        services=tuple(
+            ServiceCondition(name=each, version=1, state=state, reason=reason) for each in services
+        ),
+        kind=kind,
+    )
+
+
+def test_what_one_service_alone_has_is_told_with_its_name() -> None:
+    assert "`docker service logs api`" in remedy_of(_failed("db", "kv", "api"))
+    assert "`docker service logs SERVICE`" in remedy_of(_failed("db", "kv", "api", "worker"))
+
+
+def test_one_message_for_several_kinds_has_what_to_do_for_each() -> None:
+    first, *to_do = words_of(_failed("db", "database"), _failed("key", "kv"), _failed("x", "kv"))
+    assert first == "db, key, x: it failed (RollFailed)"
+    assert [line.partition(": ")[0] for line in to_do] == ["  To do for db", "  To do for key, x"]

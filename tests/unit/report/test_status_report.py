@@ -1,0 +1,163 @@
+"""How `status` reads: whole names, each message once, and what is held beside what has failed."""
+
+from __future__ import annotations
+
+import io
+import re
+
+import pytest
+from rich.console import Console
+
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.leadership import Holder
+from bridge.model.reasons import Reason, State
+from bridge.model.text.times import timestamp
+from bridge.report.status.one_secret import print_one
+from bridge.report.status.origin import print_leader
+from bridge.report.status.table import print_status
+from bridge.report.terminal.rows import top_of
+from tests.support import page_scenes as scenes
+from tests.support.page_scenes import NOW, Scene
+
+
+def lines(
+    scene: Scene, width: int, *holds: Hold, wide: bool = False, whole: bool = False
+) -> list[str]:
+    """Return what a terminal of so many columns shows; none where it is piped."""
+    out = io.StringIO()
+    console = Console(
+        file=out, width=width or 80, force_terminal=bool(width), color_system=None, highlight=False
+    )
+    report = scene.known().report
+    assert report
+    assert report.plan
+    found = report.plan.conditions
+    print_status(found, console, NOW, holds=(*report.plan.holds, *holds), wide=wide, whole=whole)
+    return [line.rstrip() for line in out.getvalue().splitlines()]
+
+
+def test_a_narrow_terminal_loses_columns_and_no_part_of_a_name() -> None:
+    narrow, wide = lines(scenes.failed(), 80), lines(scenes.failed(), 120)
+    assert max(map(len, narrow)) <= 80
+    assert any(line.startswith("billing_invoice_signing_key ") for line in narrow)
+    assert narrow[0].split() == ["SECRET", "VAULT", "RUNNING", "STATE", "REASON", "TASKS"]
+    assert wide[0].split()[6:] == ["CHANGED", "ENDS", "AGE"]
+    assert lines(scenes.failed(), 0)[0].split() == wide[0].split()
+
+
+def test_a_table_that_cannot_fit_is_left_whole() -> None:
+    """Else its names are the first to be cut: the terminal breaks its lines."""
+    for width, wide in ((80, True), (50, False)):
+        shown = lines(scenes.failed(), width, wide=wide)
+        assert any(line.startswith("billing_invoice_signing_key  v11 ") for line in shown)
+        assert not any("…" in line for line in shown)
+
+
+@pytest.mark.parametrize(
+    ("text", "height", "shown"),
+    [
+        ("a\nb\nc\n", 3, "a\nb\nc\n"),
+        ("a\nb\nc\n", 2, "a\n… 2 more lines\n"),
+        ("a\nb\nc\n", 1, "… 3 more lines\n"),
+        (f"a\n{'b' * 21}\nc\nd\n", 4, f"a\n{'b' * 21}\n… 2 more lines\n"),
+        (f"a\n{'b' * 21}\nc\n", 3, "a\n… 2 more lines\n"),
+        (f"a\n\x1b[1m{'b' * 20}\x1b[0m\nc\n", 3, f"a\n\x1b[1m{'b' * 20}\x1b[0m\nc\n"),
+    ],
+)
+def test_a_terminal_gets_as_many_lines_as_it_has_rows_for(
+    text: str, height: int, shown: str
+) -> None:
+    """It wraps long lines, and colours take no room."""
+    assert top_of(text, 20, height) == shown
+
+
+def test_an_outage_is_one_message_for_all_secrets() -> None:
+    shown = lines(scenes.sealed(), 0)
+    (message,) = [line for line in shown if "Vault is sealed" in line]
+    assert message.startswith("shop_session_key, shop_stripe_token, shop_db, ")
+    assert message.endswith(" and 7 more: Vault is sealed (VaultUnreachable)")
+    assert sum("To do:" in line for line in shown) == 1
+    (first,) = [line for line in shown if "No lease is renewed meanwhile" in line]
+    assert "the first, of ledger_db, expires in 22m, at 20" in first
+
+
+def test_a_version_that_is_held_is_shown_beside_a_service_that_failed() -> None:
+    """Else whoever corrects a value, and misspells its field, is told to correct the value."""
+    name, missing = "report_db_password", "version 6 has no field 'value'"
+    held = Hold(secret=name, reason=Reason.FIELD_MISSING, message=missing)
+    shown = "\n".join(lines(scenes.failed(), 0, held))
+    assert "(RollFailed)" in shown
+    assert f"{name}: {missing} (FieldMissing)\n  To do: " in shown
+
+
+def test_one_secret_fits_on_a_narrow_terminal() -> None:
+    """Its versions are whole; who uses them is in the table of services, too."""
+    report = scenes.failed().known().report
+    assert report
+    assert report.plan
+    assert report.world
+    found = next(c for c in report.plan.conditions if c.state == State.DEGRADED)
+    out = io.StringIO()
+    console = Console(file=out, width=80, force_terminal=True, color_system=None, highlight=False)
+    print_one(found, report.world.swarm, "production", console, NOW)
+    shown = out.getvalue()
+    assert "set aside in part" in shown
+    assert "2027-01-15T07:50:00Z" in shown
+    assert re.search(r"^  v\d+ on \S+: failed 2027-", shown, re.MULTILINE)
+    assert max(map(len, map(str.rstrip, shown.splitlines()))) <= 80
+
+
+def test_of_many_secrets_a_terminal_gets_those_that_need_somebody() -> None:
+    """A pipe gets all of them, since whoever searches there would miss the others."""
+    scene = Scene()
+    for number in range(30):
+        scene.kv(f"well_{number}", "api")
+    assert lines(scene, 200)[0] == (
+        "All 30 secrets are up to date on all their services;"
+        " `vault-bridge status --all` lists them."
+    )
+    scene.kv("late", "api", current=4, mirrored=3)
+    shown = lines(scene, 200)
+    assert [line.split()[0] for line in shown[:3]] == ["SECRET", "late", "api"]
+    assert "30 more secrets are up to date on all their services" in "\n".join(shown)
+    for found in (lines(scene, 0), lines(scene, 200, whole=True)):
+        assert sum(line.startswith("well_") for line in found) == 30
+
+
+def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
+    """Of many secrets the first ones, and where the others are."""
+    scene = Scene()
+    for name in "abcdefg":
+        scene.kv(name, "api", current=4)
+    assert lines(scene, 0)[-1] == (
+        "No task uses a v2 v3,"
+        " b v2 v3, c v2 v3,"
+        " d v2 v3, e v2 v3 and 2 more (`status --json` lists all as `unused`)."
+        " You can revoke the values that the newest version replaced."
+    )
+
+
+@pytest.mark.parametrize(
+    ("age", "ended", "begin", "nobody"),
+    [
+        (4.0, False, "The bridge on m1 leads (last heartbeat 4s ago).", ""),
+        (
+            4.0,
+            True,
+            "No bridge leads: the bridge on m1 has exited (last heartbeat 4s ago).",
+            "Otherwise",
+        ),
+        (400.0, False, "No bridge is running: the bridge on m1 was last seen at 20", "Z. Nobody"),
+    ],
+    ids=["leads", "has exited", "long ago"],
+)
+def test_which_bridge_leads(age: float, begin: str, nobody: str, *, ended: bool) -> None:
+    """Where one has just ended, another one may take over, and then renews the leases."""
+    beat = timestamp(NOW - age)
+    holder = Holder(id="1", host="m1", process="", configuration="", at=beat, ended=ended)
+    out = io.StringIO()
+    print_leader(holder, Console(file=out, width=999), NOW, leased=True)
+    said = out.getvalue().strip()
+    assert said.startswith(begin)
+    assert nobody in said
+    assert ("renews the leases" in said) == bool(nobody)

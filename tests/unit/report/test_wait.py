@@ -1,0 +1,243 @@
+"""From a swarm through its documents to the exit code of `wait`."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from bridge.cli.wait.environment import find_token
+from bridge.cli.wait.follow import exit_code, follow
+from bridge.config import load
+from bridge.errors import ConfigError, LoginRefused, VaultUnreachable
+from bridge.model.configuration.desired import Content, Format, Grant, Tree
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.vault.view import PathList, Unreadable
+from bridge.model.versions.labels import GOOD, SAME, UNUSED
+from bridge.report.vault_status.documents import Heartbeat, Version
+from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge
+from bridge.sources.kv.source import KvPath, KvPrefix
+from tests.support.builders import (
+    BORN,
+    PATH,
+    created,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+
+DESIRED = desired_of("api")
+BAKED, RETIRED = {GOOD: BORN}, {GOOD: BORN, UNUSED: BORN}
+FAILED = {aside_label("id-api"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
+BEAT = Heartbeat(
+    state="Running",
+    message="",
+    host="h",
+    writer="w",
+    interval=60,
+    outdated=(),
+    index_version=1,
+    trigger=None,
+)
+API = service_of("api", "db_v2")
+NEW = task_of(API, "db_v2")
+
+
+def swarm(*labels, on=2, current=None, tasks=None):
+    secrets = [secret_of(n, labels=each) for n, each in enumerate(labels, 1)]
+    return world_of(
+        document(current or len(labels)), secrets, [service_of("api", f"db_v{on}")], tasks
+    )
+
+
+def results(world, version=2, current=None, *, desired=DESIRED, age=0.0):
+    """Return the results of `--until running` and of `--until unused`."""
+    documents = project(desired, world, plan_of(desired, world)).documents
+    index, path = documents["index"], str(PATH)
+    secrets = {name: documents[f"secrets/{name}"] for name in index.paths.get(path, ())}
+    instance = Instance(
+        folder="f", heartbeat=BEAT, age=age, answered=True, index=index, secrets=secrets
+    )
+    versions = [Version(n, created(n)) for n in (version, current or version)]
+    found = (judge(Goal(path, *versions, unused), instance) for unused in (False, True))
+    return tuple(" ".join(verdict.result for verdict in each.values()) for each in found)
+
+
+def old_task(*names, **more):
+    return [NEW, task_of(API, *names, number=2, desired_state="shutdown", **more)]
+
+
+CASES = {
+    "finished": (swarm(RETIRED, BAKED), 2, 2, "done", "done"),
+    "not marked as unused": (swarm(BAKED, BAKED), 2, 2, "done", "rolling"),
+    "not baked": (swarm(BAKED, {}), 2, 2, "rolling", "rolling"),
+    "old task stops": (swarm(RETIRED, BAKED, tasks=old_task("db_v1")), 2, 2, "rolling", "rolling"),
+    "hand-made task": (swarm(RETIRED, BAKED, tasks=old_task("own")), 2, 2, "rolling", "rolling"),
+    "node down": (
+        swarm(RETIRED, BAKED, tasks=old_task("db_v1", lost=True)),
+        2,
+        2,
+        "done",
+        "rolling",
+    ),
+    "not polled": (swarm(RETIRED, BAKED), 3, 3, "unconfirmed", "unconfirmed"),
+    "successor not polled": (swarm(RETIRED, BAKED), 2, 3, "unconfirmed", "unconfirmed"),
+    "superseded": (swarm(RETIRED, BAKED), 1, 2, "held", "held"),
+    "being superseded": (swarm(RETIRED, BAKED, current=3), 2, 3, "held", "held"),
+    "failed": (swarm(BAKED, FAILED, on=1), 2, 2, "failed", "failed"),
+    "successor failed": (swarm(BAKED, FAILED, on=1), 1, 2, "done", "held"),
+    "predecessor failed": (swarm(BAKED, FAILED, on=1, current=3), 3, 3, "rolling", "rolling"),
+    "same value": (swarm(BAKED, BAKED | {SAME: "id-db_v1"}), 2, 2, "done", "held"),
+    "kv rollback": (
+        swarm(BAKED, FAILED | {UNUSED: BORN}, BAKED | {SAME: "id-db_v1"}, on=3),
+        3,
+        3,
+        "done",
+        "held",
+    ),
+    "same as a pruned one": (swarm({UNUSED: BORN}, BAKED | {SAME: "gone"}), 2, 2, "done", "held"),
+    "service missing": (world_of(document(1), [secret_of(1)]), 1, 1, "held", "held"),
+    "denied": (world_of(Unreadable(Reason.PERMISSION_DENIED, "no")), 1, 1, "held", "held"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_one_secret(case):
+    world, version, current, *expected = CASES[case]
+    assert list(results(world, version, current)) == expected
+
+
+@pytest.mark.parametrize(("age", "result"), [(75, "done"), (76, "away"), (-60, "away")])
+def test_only_a_recent_heartbeat_counts(age, result):
+    assert results(swarm(RETIRED, BAKED), age=age) == (result, result)
+
+
+@pytest.mark.parametrize(("on", "expected"), [(2, "done done done"), (1, "done rolling done")])
+def test_every_secret_of_a_path_counts_and_one_may_keep_its_value(on, expected):
+    desired = desired_of(secrets=[wanted("db", "api"), wanted("user", "web"), wanted("spare")])
+    secrets = [
+        *swarm(RETIRED, BAKED).swarm.secrets,
+        secret_of(1, name="user", labels=BAKED),
+        secret_of(2, name="user", labels=BAKED | {SAME: "id-user_v1"}),
+        *(secret_of(n, name="spare") for n in (1, 2)),
+    ]
+    world = world_of(document(2), secrets, [API, service_of("web", f"user_v{on}")])
+    assert results(world, desired=desired) == (expected, expected)
+
+
+@pytest.mark.parametrize("name", ["db", "other"])
+def test_tasks_count_whose_path_has_left_the_configuration(name):
+    elsewhere = KvPath("", "secret", "elsewhere")
+    world = world_of({elsewhere: document(1)}, [secret_of(2, labels=BAKED)], [API])
+    desired = desired_of(secrets=[wanted(name, path=elsewhere)])
+    assert results(world, desired=desired) == ("held", "held")
+
+
+@pytest.mark.parametrize(("asks", "result"), [({"t_db": ""}, "unconfirmed"), ({}, "")])
+def test_a_tree_counts_before_it_lists_a_path_that_a_service_asks_for(asks, result):
+    tree = Tree(
+        place=KvPrefix("", "secret", "apps"), name="t_{path}", content=Content(format=Format.JSON)
+    )
+    desired = replace(DESIRED, secrets=(), trees=(tree,), discovery=(Grant("*"),))
+    world = world_of({tree.place: PathList(("other",))}, [], [service_of("api", asks=asks)])
+    assert results(world, desired=desired) == (result, result)
+
+
+def test_an_annotation_fits_and_begins_with_the_failure():
+    names = [f"secret{n}" for n in range(40)]
+    desired = desired_of(secrets=[*map(wanted, names), wanted("db", "api")])
+    failed = swarm(BAKED, FAILED, on=1).swarm
+    secrets = [*failed.secrets, *(secret_of(2, name=name) for name in names)]
+    world = world_of(document(2), secrets, failed.services)
+    text = project(desired, world, plan_of(desired, world)).annotations[PATH]
+    assert text.startswith("db: v2 failed on api and was rolled back; v1 is in use | ")
+    assert len(text.encode()) == 512
+
+
+def test_the_former_value_is_in_use_as_soon_as_vault_has_a_newer_one():
+    world = swarm(RETIRED, BAKED, current=3)
+    status = project(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
+    assert (status.complete.version, status.former) == (2, "in use")
+
+
+def test_a_lease_id_that_vault_quotes_is_left_out():
+    world = world_of(Unreadable(Reason.VAULT_REFUSED, f"no db/creds/app/{'x' * 24} here"))
+    status = project(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
+    assert status.message == "no db/creds/app/... here"
+
+
+@pytest.mark.parametrize(
+    ("polls", "code", "seconds"),
+    [
+        (["done rolling", "rolling done", "done done"], 0, 2),
+        (["held", "away", "outage", "done"], 0, 3),
+        (["rolling failed"], 5, 0),
+        (["done held"], 3, 3),
+        (["done rolling", "outage"], 4, 31),
+        (["done rolling"], 3, 100),
+        (["done unconfirmed"], 4, 100),
+    ],
+)
+def test_when_waiting_stops(polls, code, seconds):
+    slept = []
+
+    def poll():
+        words = polls[min(len(slept), len(polls) - 1)].split()
+        if words == ["outage"]:
+            raise VaultUnreachable("sealed")
+        return {(str(n), ""): Verdict(Result(word), word) for n, word in enumerate(words)}
+
+    verdicts = follow(poll, 100, lambda _: None, lambda: sum(slept), slept.append)
+    assert (exit_code(verdicts), sum(slept)) == (code, seconds)
+
+
+def test_the_token_is_found_as_vault_finds_it(tmp_path):
+    environ = {"HOME": str(tmp_path)}
+    with pytest.raises(LoginRefused, match="vault login"):
+        find_token(environ)
+    (tmp_path / ".vault-token").write_text("from-file\r\n", encoding="utf-16")
+    (tmp_path / ".vault").write_text('# token_helper = "/unused"\n')
+    assert find_token(environ) == "from-file"
+    helper = tmp_path / "helper"
+    (tmp_path / ".vault").write_text(f'token_helper = "{helper}"\n')
+    with pytest.raises(LoginRefused, match="helper"):
+        find_token(environ)
+    helper.write_text('#!/bin/sh\necho "from-$1"\n')
+    helper.chmod(0o700)
+    assert find_token(environ) == "from-get"
+    assert find_token(environ | {"VAULT_TOKEN": "given"}) == "given"
+
+
+def loaded(folder, **more):
+    auth = {"method": "token", "token_file": "t"}
+    vault = {"address": "http://localhost", "auth": auth, "status": {}}
+    (folder / "bridge.yaml").write_text(json.dumps({"vault": vault, **more}))
+    return load(str(folder / "bridge.yaml"), {"HOME": str(folder)})
+
+
+def tree_at(prefix):
+    return [{"kv": {"mount": "secret", "prefix": prefix}, "name": "t_{path}", "format": "json"}]
+
+
+@pytest.mark.parametrize("path", ["bridge-status", "/bridge-status/default/x/"])
+def test_a_path_within_the_prefix_is_refused(tmp_path, path):
+    kv = {"mount": "secret/", "path": path}
+    secrets = {"db": {"kv": kv, "format": "json", "services": {}}}
+    for more in ({"secrets": secrets}, {"trees": tree_at(path)}, {"poll": {"trigger": kv}}):
+        with pytest.raises(ConfigError, match="overlaps secret/bridge-status/"):
+            loaded(tmp_path, **more)
+
+
+def test_a_tree_above_the_prefix_mirrors_neither_status_nor_trigger(tmp_path):
+    poll = {"trigger": {"mount": "secret", "path": "t[1]"}}
+    (tree,) = loaded(tmp_path, trees=tree_at("/"), poll=poll).desired.trees
+    paths = ("bridge-status/paris/secrets/db", "t[1]", "bridge-status-2/db", "t1")
+    assert [tree.has(path) for path in paths] == [False, False, True, True]

@@ -1,0 +1,58 @@
+"""What MySQL answers to a login: is the new credential to blame?
+
+Seen on MariaDB 10.11; the numbers of MySQL are those of its documentation.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pymysql
+import pytest
+
+from bridge.errors import VaultRefused
+from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.servers.database_login import log_in
+
+ASKED = Precheck(engine=Engine.MYSQL, host="db.invalid", port=3306)
+
+
+def answer(monkeypatch: pytest.MonkeyPatch, error: Exception) -> str:
+    """Return what becomes of an answer to a login."""
+
+    def connect(**_: Any) -> None:
+        raise error
+
+    monkeypatch.setattr(pymysql, "connect", connect)
+    return log_in(ASKED, {"username": "v-api", "password": "c4n4ry"})
+
+
+@pytest.mark.parametrize("number", [1044, 1045, 3118, 4151])
+def test_a_credential_that_is_refused(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
+    error = pymysql.err.OperationalError(number, "Access denied for 'v-api' with 'c4n4ry'")
+    words = "mysql refuses the new credential: Access denied for '...' with '...'"
+    assert answer(monkeypatch, error) == words
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        pymysql.err.OperationalError(3159, "insecure transport is prohibited"),
+        pymysql.err.OperationalError(3032, "The server is currently in offline mode"),
+        pymysql.err.OperationalError(9001, "Max connect timeout reached"),  # ProxySQL
+        pymysql.err.OperationalError(2003, "Can't connect"),
+        pymysql.err.InternalError("Packet sequence number wrong"),
+        RuntimeError("'cryptography' package is required"),
+    ],
+)
+def test_a_server_that_says_nothing_of_it(
+    monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    """Three generations would fail one after the other, and then no more would be made."""
+    with pytest.raises(VaultRefused, match="could not be tried at mysql"):
+        answer(monkeypatch, error)
+
+
+def test_a_role_that_makes_certificates_or_keys_cannot_be_tried() -> None:
+    with pytest.raises(VaultRefused, match="take `precheck` out"):
+        log_in(ASKED, {"username": "v-api", "rsa_private_key": "c4n4ry"})

@@ -1,0 +1,40 @@
+"""A bridge at rest does little but read metadata, so a read may cost no more than hvac's own.
+
+Counted are the bytecode instructions, so that neither the machine nor its load matters.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import hvac
+
+from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.runtime.cancellation import Cancellation
+from bridge.servers.vault import Vault
+from bridge.sources.kv.source import KvPath
+from tests.bench.stubs import MOUNT, VaultStub, path_of
+from tests.unit.test_growth import instructions
+
+MOST = 0.5
+"""What a read may cost, over one of hvac; it was 0.61 when hvac put each request together."""
+
+
+def test_a_read_costs_less_than_one_of_hvac(tmp_path: Path) -> None:
+    (tmp_path / "token").write_text("t")
+    with closing(VaultStub(1)) as stub:
+        path = path_of(0)
+        settings = VaultSettings(address=stub.address, auth=TokenFile(str(tmp_path / "token")))
+        client = hvac.Client(url=stub.address, token="t")
+        with closing(Vault(settings).beside(Cancellation().in_place())) as vault:
+
+            def ours() -> object:
+                return vault.kv.metadata(KvPath("", MOUNT, path))
+
+            def theirs() -> object:
+                return client.secrets.kv.v2.read_secret_metadata(path, mount_point=MOUNT)["data"]
+
+            assert ours() == theirs()  # which connects both of them
+            cost, bare = instructions(ours), instructions(theirs)
+    assert cost < MOST * bare, cost / bare

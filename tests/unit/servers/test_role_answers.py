@@ -1,0 +1,56 @@
+"""Roles that the test servers cannot make: imported by Vault Enterprise, or of other databases."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.model.reporting.findings import Level
+from bridge.model.stored.leased import NEVER_ROTATED
+from bridge.servers.vault.static import Statics
+from bridge.sources.database.checks import check_revocation
+from bridge.sources.static.checks import check_static
+from bridge.sources.static.source import StaticRoles
+from tests.support.builders import ROLE, desired_of, leased
+
+ALONE = StaticRoles("", "database", ("a",))
+
+
+def statics(**data):
+    return Statics(SimpleNamespace(read=lambda *_, **__: {"data": data}))
+
+
+def test_the_password_of_a_role_that_was_never_rotated_is_not_mirrored():
+    client = statics(username="a", password="", rotation_period=3600)
+    seen = client.roles(ALONE)
+    assert seen.roles["a"].rotated == NEVER_ROTATED
+    with pytest.raises(VaultRefused, match="vault write -f database/rotate-role/a"):
+        client.password(ALONE, "a")
+    desired = desired_of(secrets=[replace(leased(), source=ALONE)])
+    assert next(check_static(ALONE, seen, desired)).level == Level.ERROR
+
+
+def test_an_answer_without_a_role_is_not_a_role_that_was_never_rotated():
+    with pytest.raises(VaultUnreachable):
+        statics(status="ok").roles(ALONE)
+
+
+POSTGRESQL = """create user "{{name}}" with encrypted password '{{password}}';"""
+
+
+@pytest.mark.parametrize(
+    ("creation", "words"),
+    [
+        (POSTGRESQL, "pg_terminate_backend"),
+        (b64encode(POSTGRESQL.encode()).decode(), "pg_terminate_backend"),
+        ("CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';", "`KILL`"),
+        ("CREATE LOGIN [{{name}}] WITH PASSWORD = '{{password}}';", "not checked"),
+    ],
+)
+def test_the_remedy_for_open_connections_fits_the_database(creation, words):
+    (finding,) = check_revocation(ROLE, {"creation_statements": [creation]}, "secrets.db")
+    assert words in finding.message

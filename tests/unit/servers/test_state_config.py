@@ -1,0 +1,26 @@
+"""What the bridge writes in place of a label that it has read, and an operator may have changed."""
+
+from __future__ import annotations
+
+from typing import cast
+
+import pytest
+
+from bridge.model.versions.names import state_config_name
+from bridge.servers.state_config import write_state
+from bridge.servers.swarm import Swarm
+from tests.support.fakes import Clock, FakeSwarm
+
+
+@pytest.mark.parametrize(
+    ("now", "after"), [("seen", "new"), ("an operator's", "an operator's"), (None, None)]
+)
+def test_a_label_is_replaced_only_if_it_is_as_it_was_seen(
+    now: str | None, after: str | None
+) -> None:
+    swarm = cast("Swarm", FakeSwarm(Clock()))
+    write_state(swarm, "default", {"wish": now} if now else {}, {})
+    write_state(swarm, "default", {"wish": "new"}, {"wish": "seen"})
+    config = swarm.config(state_config_name("default"))
+    assert config
+    assert config["Spec"]["Labels"].get("wish") == after

@@ -1,0 +1,144 @@
+"""The launcher, and the parts of `init` and `deploy` that need no swarm."""
+
+from __future__ import annotations
+
+import os
+import stat
+import subprocess
+
+import pytest
+from click.testing import CliRunner
+
+from bridge.cli import cli
+from bridge.config import load
+from bridge.errors import ConfigError
+from bridge.report.policy.engine import haproxy
+from bridge.sidecar.deployment import GENERATED, config_content, updated_rules
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.progress import DeployFailed, waiting_for
+from bridge.sidecar.stack_file import read_stack
+from tests.unit.cli.test_init import ADDRESS, NONE
+
+
+def init(folder, *words):
+    environ = NONE | {"VAULT_ADDR": ADDRESS}
+    return CliRunner().invoke(cli, ["-c", f"{folder}/bridge.yaml", "init", *words], env=environ)
+
+
+@pytest.mark.parametrize(("words", "ttl"), [((), "0s"), (("--secret-id-ttl", "32d"), "768h")])
+def test_a_later_policy_keeps_the_lifetime_of_the_login(tmp_path, words, ttl):
+    assert init(tmp_path, *words).exit_code == 0
+    done = CliRunner().invoke(cli, ["-c", f"{tmp_path}/bridge.yaml", "policy", "--commands"])
+    assert f"secret_id_ttl={ttl}" in done.stdout
+
+
+def test_the_token_of_the_page_is_private_and_made_once(tmp_path):
+    done, token = init(tmp_path, "--publish", "8443"), tmp_path / "http_token"
+    value = token.read_text()
+    assert value not in done.output
+    assert stat.S_IMODE(token.stat().st_mode) == 0o600
+    assert "published: 8443" in (tmp_path / "bridge.yml").read_text()
+    assert init(tmp_path, "--publish", "--force").exit_code == 0
+    assert token.read_text() == value
+    stack = read_stack(tmp_path / "bridge.yml", {"BRIDGE_IMAGE": "any"})
+    assert stack.secrets[load(f"{tmp_path}/bridge.yaml", {}).settings.http.token_file].file == token
+
+
+def test_no_page_is_published_without_a_token(tmp_path):
+    init(tmp_path)
+    done = init(tmp_path, "--existing", "--publish")
+    assert done.exit_code == 2
+    assert "token_file" in done.output
+    assert not (tmp_path / "bridge.yml").exists()
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["", "services: []", "services: {bridge: {image: a, secrets: [b]}}", "a: ${B:?}", "a: ["],
+)
+def test_a_broken_stack_file_is_named(tmp_path, text):
+    (tmp_path / "bridge.yml").write_text(text)
+    with pytest.raises(ConfigError, match=r"bridge\.yml"):
+        read_stack(tmp_path / "bridge.yml", {})
+
+
+def test_included_files_are_deployed(tmp_path):
+    init(tmp_path)
+    config, task = tmp_path / "bridge.yaml", tmp_path / "task/bridge.yaml"
+    config.write_text(f"{config.read_text()}include: [more.yaml]\n")
+    (tmp_path / "more.yaml").write_text("secrets: {db: {kv: {mount: kv, path: db, field: a}}}")
+    task.parent.mkdir()
+    task.write_bytes(config_content(str(config)))
+    assert load(str(task), {}).desired == load(str(config), {}).desired
+
+
+def test_new_rules_keep_what_the_operator_chose():
+    enabled = haproxy().replace("# http-request allow", "http-request allow", 1)
+    old = enabled.replace("    nbthread 1\n", "")
+    assert updated_rules(old, haproxy()) == enabled != old
+    own = old.replace(GENERATED, "")
+    assert updated_rules(own, haproxy()) == own
+
+
+def service(update=None):
+    spec = {"Name": "b", "TaskTemplate": {"ContainerSpec": {"Image": "new"}}}
+    status = {"State": update} if update else None
+    return {"Spec": spec, "UpdateStatus": status, "ServiceStatus": {"DesiredTasks": 1}}
+
+
+def task(image, error=""):
+    status = {"State": "failed", "Err": error} if error else {"State": "running"}
+    spec = {"ContainerSpec": {"Image": image}}
+    return {"ID": error, "DesiredState": "running", "Status": status, "Spec": spec}
+
+
+def test_a_deploy_is_done_only_when_swarm_can_no_longer_roll_it_back():
+    assert waiting_for(service(), [task("old")], ())  # the updater has not begun
+    assert waiting_for(service("updating"), [task("new")], ())
+    assert waiting_for(service("rollback_started"), [task("new")], ())
+    assert not waiting_for(service("completed"), [task("new")], ())
+    with pytest.raises(DeployFailed, match=r"exit 2.*rolled it back"):
+        waiting_for(service("rollback_completed"), [task("new"), task("bad", "exit 2")], ())
+
+
+def test_only_new_failures_end_the_wait():
+    tasks = [task("new", f"exit {code}") for code in range(3)]
+    assert waiting_for(service(), tasks, ["exit 0"])
+    with pytest.raises(DeployFailed, match="does not start"):
+        waiting_for(service(), tasks, ())
+
+
+@pytest.fixture
+def launch(tmp_path):
+    """Run a launcher in a folder with an awkward name; return the arguments of `docker run`."""
+    folder = tmp_path / "it's $HOME *"
+    folder.mkdir()
+    launcher = Launcher(folder / "bridge.yaml", folder / "bridge.yml", "bridge", "image")
+    launcher.file.write_text(launcher.text())
+    docker = tmp_path / "docker"
+    docker.write_text('#!/bin/sh\n[ "$1" != run ] || printf "%s\\0" "$@"\n')
+    docker.chmod(0o755)
+
+    def run(*words):
+        environ = {"PATH": f"{tmp_path}:{os.defpath}", "DOCKER_HOST": f"unix://{docker}"}
+        environ["VAULT_TOKEN"] = "canary"
+        printed = subprocess.check_output(["sh", launcher.file, *words], cwd="/etc", env=environ)
+        assert b"canary" not in printed
+        found = printed.decode().split("\0")[:-1]
+        assert f"{folder}:{folder}" in found
+        assert "/etc:/etc" not in found
+        return found
+
+    return run
+
+
+def test_the_launcher_passes_arguments_unchanged(launch):
+    words = ["pause", "--reason", "a 'b' $c *\n-v /x:/y", "", "--reason=" + "long " * 2000]
+    assert launch(*words)[-6:] == ["image", *words]
+
+
+def test_the_launcher_shares_only_what_a_command_needs(launch, tmp_path):
+    assert f"{tmp_path}:{tmp_path}" in launch("plan", f"--out={tmp_path}/plan.json")
+    assert "VAULT_TOKEN" in launch("--log-level", "info", "wait", "secret/db")
+    assert not {"VAULT_TOKEN", "-i"} & set(launch("status", "wait"))
+    assert "-i" in launch("sync", "--plan", "-")
