@@ -196,7 +196,7 @@ def test_a_database_credential_is_rotated_from_vault(lab, leased_database, stati
     lab.start()
     leased.settle_on(1)
     former = leased.credential()
-    follow_page(lab, "Rotate a database credential now", {"shop/rotate-db": ASKS})
+    follow_page(lab, "Rotate a database credential now", {"rotate/shop": ASKS})
     assert not leased.can_login(former)
     assert leased.can_login(leased.credential())
     leased.note_canaries()
