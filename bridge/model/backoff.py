@@ -1,0 +1,6 @@
+"""Exponential backoff. It only computes the delay, since the core cannot sleep."""
+
+
+def backoff_delay(failures: int, first: float, longest: float) -> float:
+    """Return the seconds to wait: ``first`` after one failure, doubled with each further one."""
+    return min(first * 2.0 ** min(failures - 1, 64), longest)  # a float overflows at 2 ** 1024
