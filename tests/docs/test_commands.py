@@ -56,6 +56,13 @@ def read(scene: Scene, service: str) -> list[str]:
     return scene.engine.read(service, "db_password")
 
 
+def _before_init(scene: Scene) -> None:
+    """Write the first value, and undo what `init` would refuse to overwrite of the demo's login."""
+    scene.vault.write("secret", "shop/db", password="first")
+    scene.vault.call("DELETE", "sys/policies/acl/swarm-bridge")
+    scene.vault.put("auth/approle/role/swarm-bridge", secret_id_ttl="0s")
+
+
 def test_the_tutorial(quick: Scene) -> None:
     said = run(quick, "docs/tutorial/first-rotation.md", quick.folder)
     for expected in (
@@ -89,7 +96,7 @@ def test_from_hand_rotation_to_the_bridge(scene: Scene) -> None:
 
 @pytest.mark.acceptance
 def test_the_quick_start_in_a_shell(scene: Scene, tmp_path: Path) -> None:
-    scene.vault.write("secret", "shop/db", password="first")
+    _before_init(scene)
     elsewhere = ("unshare", "--mount", "sh", "-euc", _ELSEWHERE, "elsewhere", str(scene.folder))
     said = run(scene, _SYSTEMD, ROOT, *elsewhere, titles=["Quick start"])
     assert "Synced" in said
@@ -151,7 +158,7 @@ def test_the_demo(tmp_path: Path) -> None:
 @pytest.mark.acceptance
 def test_rotate_our_own_secret_id(scene: Scene) -> None:
     """After the quick start: the page's commands end the old one, and the bridge goes on."""
-    scene.vault.write("secret", "shop/db", password="first")
+    _before_init(scene)
     elsewhere = ("unshare", "--mount", "sh", "-euc", _ELSEWHERE, "elsewhere", str(scene.folder))
     both = f"{script_of(_SYSTEMD, 'Quick start')}\n{script_of('docs/how-to/log-in-to-vault.md')}"
     done = subprocess.run(
