@@ -106,7 +106,12 @@ class Deployment:
         secrets, launcher = self.stack.secrets, self.launcher
         names = {path: each.name for path, each in secrets.items() if each.name}
         names |= mounted_secrets({"Secrets": self.rotated.values()})
-        files = {path: _read(each.file) for path, each in secrets.items() if each.file}
+        deployed, files = mounted_secrets(container_spec(self.service)), {}
+        for path, file in ((path, each.file) for path, each in secrets.items() if each.file):
+            if path in deployed and not os.access(file, os.R_OK):  # only root reads the token
+                names[path] = deployed[path]
+            else:
+                files[path] = _read(file)
         return files | self.engine.read_secrets(names, self.service, launcher.stack, launcher.image)
 
     @cached_property

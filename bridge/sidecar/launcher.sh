@@ -103,7 +103,7 @@ container() {
     --security-opt no-new-privileges --security-opt label=disable --network "$network" \
     --user "$(id -u):$(id -g)" --group-add "$(stat -Lc %g "$socket")" --workdir "$PWD" \
     -v "$socket:/var/run/docker.sock" -v "$socket:/run/engine/engine.sock" \
-    --tmpfs /run/secrets:mode=1777 $options \
+    --tmpfs "/run/secrets:uid=$(id -u)" $options \
     -e PATH=/opt/vault-bridge/bin -e TMPDIR=/dev/shm -e "BRIDGE_IMAGE=$image" "$image" "$@"
 }
 launch() {

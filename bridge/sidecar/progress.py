@@ -97,10 +97,11 @@ def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) 
         raise DeployFailed(f"{name} failed{cause}, and {_STOPPED[state]}", hint=hint)
     if state == "rollback_started":
         return f"{name}: rolling back{cause}"
-    ready, wanted = len(up_to_date(service, tasks)), service["ServiceStatus"]["DesiredTasks"]
-    if ready >= max(wanted, 1):
+    ready = len(up_to_date(service, tasks))
+    wanted = service["ServiceStatus"]["DesiredTasks"] or 1  # 0 while a global task is replaced
+    if ready >= wanted:
         return "" if state == "completed" else f"{name}: Swarm monitors the new tasks"
-    if state == "completed" and len(errors) >= _FAILURES * max(wanted, 1):
+    if state == "completed" and len(errors) >= _FAILURES * wanted:
         raise DeployFailed(f"{name} does not start{cause}", hint=hint)
     return f"{name}: {ready} of {wanted} tasks are ready{cause}"
 

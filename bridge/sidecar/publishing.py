@@ -43,6 +43,9 @@ frontend status
 
 backend leader
     option httpchk GET /leader
+    # A new task counts as up until its first check: stay with the known leader meanwhile.
+    stick-table type integer size 1
+    stick on int(1)
     server-template bridge 8 tasks.bridge:{port} check inter 1s rise 1 fall 1{tls}
 
 # While no bridge leads, any of them says why.

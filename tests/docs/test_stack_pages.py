@@ -138,6 +138,10 @@ class Site:
             header = '--header "Authorization: Bearer $(cat /etc/vault-bridge/http_token)"'
             self.sh(f"busybox wget -qO- {header} {place}metrics | grep '^vault_bridge_leader 1'")
 
+    def check_without_root(self):
+        user = "--reuid 65534 --regid $(stat -Lc %g /run/docker.sock) --clear-groups"
+        assert "accepts the bridge's login" in self.sh(f"cd /; setpriv {user} vault-bridge check")
+
     def roll_back(self):
         self.sh(script_of(STACK, "Run commands"))
         assert self.swarm.read("shop_api", "db_password") == ["first"] * 2
@@ -179,6 +183,7 @@ def test_from_set_up_to_uninstall(site, managers):
     site.add_role()
     site.deploy_bad_files()
     site.open_page()
+    site.check_without_root()
     site.roll_back()
     site.update_image()
     for node in site.nodes.names[1:]:  # one of three has no bridge
