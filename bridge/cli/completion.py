@@ -69,6 +69,8 @@ def _file_of(context: click.Context) -> str:
 
 
 def _offered(begun: str, names: Callable[[], Iterable[str]]) -> list[CompletionItem]:
+    import bridge.config.include  # noqa: F401 - on a busy machine, this alone exceeds the timeout
+
     found: list[str] = []
 
     def look() -> None:

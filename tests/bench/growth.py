@@ -136,11 +136,11 @@ def allocated() -> float:
         inclusive=False, filename_pattern=f"{ROOT}/tests/support/fakes/*", all_frames=True
     )
     taken = tracemalloc.take_snapshot().filter_traces([ours, theirs])
-    sizes = (trace.size for trace in taken.traces if not _interns(trace.traceback[-1]))
+    sizes = (trace.size for trace in taken.traces if not interns(trace.traceback[-1]))
     return sum(sizes) / 1024
 
 
-def _interns(frame: tracemalloc.Frame) -> bool:
+def interns(frame: tracemalloc.Frame) -> bool:
     return "intern(" in linecache.getline(frame.filename, frame.lineno)
 
 

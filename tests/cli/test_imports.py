@@ -84,8 +84,8 @@ _OUTLETS = """\
 import sys
 from bridge.config import load
 from bridge.publish.sinks import outlets
-from bridge.health.heartbeat import Pulse
-for outlet in outlets(Pulse(), None):
+from bridge.health.heartbeat import Heartbeat
+for outlet in outlets(Heartbeat(), None):
     outlet.configure(load(sys.argv[1], {}))
 print(*sorted({name.partition(".")[0] for name in sys.modules}))
 """

@@ -17,7 +17,7 @@ from bridge.model.reporting.events import EVENTS, EVERY_LINE, FIELDS, Event
 from bridge.runtime import logs
 from tests.support.log_lines import log_lines, must_be_log_lines
 
-_BRIDGE = Path(logs.__file__).parent
+_BRIDGE = Path(logs.__file__).parents[1]
 _METHODS = {"debug", "info", "warning", "error"}
 
 

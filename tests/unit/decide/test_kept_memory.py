@@ -18,6 +18,7 @@ from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.servers.swarm import Swarm
+from tests.bench.growth import interns
 from tests.bench.stubs import EngineStub, configuration
 from tests.support.builders import NOW
 
@@ -57,8 +58,12 @@ def test_a_view_takes_little_more_than_the_engines_own_words(tmp_path: Path) -> 
         world = World(vault, look_at_swarm(swarm, "default", NOW))
         plan = decide(desired, world, Memory(), NOW)
         gc.collect()
-        kept, _ = tracemalloc.get_traced_memory()
+        traces = tracemalloc.take_snapshot().traces
     finally:
         tracemalloc.stop()
+    # Now and then the interpreter replaces its table of interned texts, which is not ours.
+    kept = sum(
+        trace.size for trace in traces if trace.size < 2**20 or not interns(trace.traceback[-1])
+    )
     assert len(plan.conditions) == len(world.swarm.mirrors) == COUNT
     assert kept < MOST * engine.length, kept / engine.length
