@@ -64,6 +64,7 @@ def summarise(
         refusals=refusals(names, wanted, known),
         verifications=services.verifications,
         seen=seen_in_vault(versions.unlimited, known),
+        rollouts=services.rollouts,
     )
 
 

@@ -18,6 +18,7 @@ from bridge.decide.services.rolling import begin_trial, judge_roll, with_trial
 from bridge.decide.services.state import ServiceState, notice_of, service_condition
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service, UpdateState
@@ -40,7 +41,7 @@ def judge(service: Service, wants: Iterable[Binding], known: Context) -> Service
         conditions={want.name: _as_configured(service, want) for want in wants},
     )
     if observed is None:
-        return _torn(state, open_rolls, known.now)
+        return _torn(replace(state, phase=Phase.UNKNOWN), open_rolls, known.now)
     state = replace(
         state,
         lacks_tasks=observed.lacks_tasks,
@@ -65,6 +66,11 @@ def _judge_tasks(
     if open_rolls:
         state = judge_roll(state, open_rolls, observed, known)
         return with_trial(state, open_rolls, known.now)
+    if service.update in MOVING:
+        busy = service.update == UpdateState.UPDATING
+        state = replace(state, phase=Phase.BUSY if busy else Phase.ROLLING_BACK)
+    elif untried:
+        state = replace(state, phase=Phase.DEFERRED)
     return _judge_health(state, observed, known)
 
 

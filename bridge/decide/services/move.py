@@ -26,6 +26,7 @@ from bridge.decide.versions.target import Target, missing_service
 from bridge.decide.versions.unreadable import unread_service
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
 
@@ -48,6 +49,11 @@ class Services:
             for name in state.wants:
                 found.setdefault(name, []).append(state)
         return found
+
+    @cached_property
+    def rollouts(self) -> Mapping[str, RolloutStatus]:
+        """The status of each service, by its name."""
+        return {state.service.name: state.status for state in self.states}
 
     @property
     def verifications(self) -> tuple[Verification, ...]:

@@ -22,6 +22,7 @@ from bridge.decide.services.progress import end_looked_for_at, failure_of, timeo
 from bridge.decide.services.state import ServiceState
 from bridge.decide.services.unstarted import hindrance_of
 from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Blocked, By, aside_label
 from bridge.model.stored.secret_version import SecretVersion
@@ -49,7 +50,7 @@ def judge_roll(
     stays = _staying(open_rolls)
     rolled = tuple(want for want in stays if not want.back)
     if not rolled:  # 1
-        return _leaving(state, stays, observed, known)
+        return _leaving(replace(state, phase=Phase.FAILED), stays, observed, known)
     service, tasks = state.service, observed.tasks
     progress, watch = observed.progress, observed.watch
     held = [want.held for want in rolled if want.held]
@@ -62,9 +63,11 @@ def judge_roll(
     failure = _failure(state, held, observed, known)
     hindrance = hindrance_of(service, progress, watch, _noted_block(held, service), failure)
     if hindrance and not hung and not excused:  # 3
-        return block(state, rolled, hindrance, known)
+        return block(replace(state, phase=Phase.BLOCKED), rolled, hindrance, known)
     if failure and not hung:  # 4
-        return judge_failure(replace(state, baked_at=None), rolled, failure, known)
+        return judge_failure(
+            replace(state, phase=Phase.FAILED, baked_at=None), rolled, failure, known
+        )
     if state.baked_at is not None:  # 5
         return _baking(state, stays, observed, known.now)
     return _under_way(state, rolled, observed, known)  # 6
@@ -181,7 +184,8 @@ def _under_way(
     state = state.waking(timeout_at(service, watch, known.rollout, now))
     if progress.only_ending and service.update not in UNFINISHED:
         state = state.waking(end_looked_for_at(service, watch, now))
-    return replace(state, in_flight=True)
+    back = all(change.record.back for change in state.status.changes)
+    return replace(state, phase=Phase.ROLLING_BACK if back else Phase.PROGRESSING, in_flight=True)
 
 
 def _has_baked(state: ServiceState, now: float) -> bool:
@@ -202,7 +206,7 @@ def _baking(
         else:
             reason, text = observed.awaits or (Reason.BAKING, observed.progress.text)
             state = state.reported(want, State.ROLLING, reason, text)
-    return replace(state.waking(settled), in_flight=now < settled)
+    return replace(state.waking(settled), phase=Phase.BAKING, in_flight=now < settled)
 
 
 def begin_trial(state: ServiceState, untried: Iterable[Binding], now: float) -> ServiceState:
@@ -228,7 +232,7 @@ def begin_trial(state: ServiceState, untried: Iterable[Binding], now: float) -> 
         put = {f"{ROLL}{service.id}": begun.write()}
         note = Annotate.on(want.held, reason=Reason.NEW_VERSION, why=why, put=put)
         state = state.noted(note).reported(want, State.ROLLING, Reason.ROLLING, why)
-    return replace(state, in_flight=True, has_open_roll=True)
+    return replace(state, phase=Phase.PROGRESSING, in_flight=True, has_open_roll=True)
 
 
 def _done(want: Binding, service: Service, now: float) -> Annotate:

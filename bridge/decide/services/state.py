@@ -10,6 +10,7 @@ from bridge.decide.services.bindings import Binding
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.rollout import Phase, RolloutStatus, SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Service
 
@@ -39,6 +40,7 @@ class ServiceState:
 
     service: Service
     wants: Mapping[str, Binding]
+    phase: Phase = Phase.IDLE
     in_flight: bool = False
     has_open_roll: bool = False
     on_trial: frozenset[str] = frozenset()
@@ -56,6 +58,20 @@ class ServiceState:
     notices: tuple[Hold, ...] = ()
     wake: tuple[float, ...] = ()
     conditions: Mapping[str, ServiceCondition] = field(default_factory=dict)
+
+    @property
+    def status(self) -> RolloutStatus:
+        """What the plan carries of it."""
+        held = (want.held for want in self.wants.values() if want.held)
+        return RolloutStatus(
+            phase=self.phase,
+            changes=tuple(
+                SecretChange(v, r) for v in held if (r := v.open_record(self.service.id))
+            ),
+            lacks_tasks=self.lacks_tasks,
+            in_flight=self.in_flight,
+            baked_at=self.baked_at,
+        )
 
     @property
     def moving(self) -> bool:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.vault.view import Seen
 
@@ -28,6 +29,7 @@ class Plan:
         verifications: The services that are to be verified now, beside the cycle.
         seen: Why Vault's current versions cannot be used, by name of the secret, for the leader's
             heartbeat.
+        rollouts: The status of each service that has or gets a secret, by its name.
     """
 
     chains: tuple[Chain, ...]
@@ -41,6 +43,7 @@ class Plan:
     refusals: Mapping[str, Refusal] = field(default_factory=dict)
     verifications: tuple[Verification, ...] = ()
     seen: Seen = field(default_factory=dict)
+    rollouts: Mapping[str, RolloutStatus] = field(default_factory=dict)
 
     @property
     def finished(self) -> bool:

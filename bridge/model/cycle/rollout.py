@@ -1,0 +1,54 @@
+"""The rollout status of a service. It is derived in each cycle and never stored (I10)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.secret_version import SecretVersion
+
+
+class Phase(StrEnum):
+    """Where the rollout of a service stands, before the actions of this cycle."""
+
+    UNKNOWN = "Unknown"  # the service changed while it was read
+    IDLE = "Idle"  # no rollout is open
+    BUSY = "Busy"  # somebody else's update is in progress
+    PROGRESSING = "Progressing"  # tasks are being replaced
+    BAKING = "Baking"  # converged; bake time and verification run
+    DEFERRED = "Deferred"  # updated without tasks; its next ones are judged
+    BLOCKED = "Blocked"  # tasks cannot start, or the retry of that is waited for
+    FAILED = "Failed"  # the rollout has failed, and no rollback has begun
+    ROLLING_BACK = "RollingBack"  # by Swarm, or by the bridge
+
+
+@dataclass(frozen=True, slots=True)
+class SecretChange:
+    """One secret of an open rollout.
+
+    Attributes:
+        version: What the service is rolled to.
+        record: What it had before, when the rollout began, and whether that is a rollback.
+    """
+
+    version: SecretVersion
+    record: RollRecord
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class RolloutStatus:
+    """The rollout of one service, across all its secrets.
+
+    Attributes:
+        changes: The versions in its spec whose rollout is open.
+        lacks_tasks: Whether fewer tasks run on its spec than it should have.
+        in_flight: Whether it counts towards ``max_in_flight`` (I7).
+        baked_at: When its present tasks will have baked; None unless they have converged.
+    """
+
+    phase: Phase
+    changes: tuple[SecretChange, ...] = ()
+    lacks_tasks: bool = False
+    in_flight: bool = False
+    baked_at: float | None = None
