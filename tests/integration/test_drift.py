@@ -106,8 +106,8 @@ def _held(lab: Lab, code: int = 3) -> Json:
 @pytest.mark.drift(
     "moves a service to another version, as a stack's file with an old name does",
     "changes a file's target, owner or mode",
-    "removes one that a service refers to",
-    "removes another one",
+    "removes a secret that a service uses",
+    "removes an unused secret",
     "removes its labels",
 )
 def test_what_is_changed_by_hand(lab: Lab) -> None:
@@ -169,7 +169,7 @@ def test_what_is_changed_by_hand(lab: Lab) -> None:
     assert lab.swarm.references(lab.name("api")) == wanted
 
 
-@pytest.mark.drift("removes another one")
+@pytest.mark.drift("removes an unused secret")
 def test_a_leased_credential_that_somebody_removes_is_made_anew(
     lab: Lab, leased_database: Callable[..., LeasedDatabase]
 ) -> None:
@@ -324,7 +324,7 @@ def test_somebody_breaks_a_service_while_it_rolls(lab: Lab) -> None:
     "changes its `version`, `created` or `source`",
     "removes `good` or a record of a roll",
     "removes `aside`",
-    "makes one with the name that the next version would get",
+    "creates one with the name that the next version would get",
 )
 def test_labels_and_names_of_versions(lab: Lab) -> None:
     """One secret for each change, and one service with all of them."""
@@ -365,7 +365,7 @@ def test_labels_and_names_of_versions(lab: Lab) -> None:
     _leads_to(lab, "api", higher="higher_v3", odd="odd_v2", name="name_v3")
 
 
-@pytest.mark.drift("removes a pause from it", "changes a wish in it", "removes the leader's lease")
+@pytest.mark.drift("removes a pause from it", "edits a request in it", "removes the leader's lease")
 def test_the_bridges_own_configs(lab: Lab) -> None:
     """While two bridges run, one of which leads."""
     names = ("db", "key")
