@@ -13,7 +13,6 @@ from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_r
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import EVERYTHING, Seen
-from bridge.model.versions.labels import ASIDE
 
 _NEED_VAULT = frozenset({Do.ROTATE, Do.RESYNC})
 
@@ -101,7 +100,7 @@ def _one(text: str) -> Awaited:
 
 def _leads_on(action: Action) -> bool:
     """Return whether an action rolls a service, or sets a version aside, which services leave."""
-    marks = isinstance(action, Annotate) and any(key.startswith(ASIDE) for key in action.put)
+    marks = isinstance(action, Annotate) and action.quarantines > 0
     return marks or isinstance(action, RollService)
 
 
@@ -127,7 +126,7 @@ def _settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion 
     for mirror in valid:
         if mirror.good or swarm.is_at_rest(mirror.id):
             return mirror
-        if not mirror.asides:  # services may fail on it, and recover
+        if not mirror.quarantined:  # services may fail on it, and recover
             return None
     return None
 

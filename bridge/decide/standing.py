@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from bridge.decide.services.changed import changed_at
 from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
 
 
 def with_standing(
@@ -24,8 +24,7 @@ def with_standing(
         mirrors = swarm.mirrors_of(instance, condition.name)
         services = tuple(_service(found, mirrors, swarm) for found in condition.services)
         changes = [service.changed for service in services if service.changed is not None]
-        changes += [max(mirror.created, moment(mirror.good)) for mirror in mirrors]
-        changes += [moment(mark.at) for mirror in mirrors for mark in mirror.asides.values()]
+        changes += [VersionHistory(mirror).changed for mirror in mirrors]
         yield replace(condition, services=services, changed=max(changes, default=None))
 
 

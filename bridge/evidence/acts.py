@@ -23,7 +23,7 @@ from bridge.model.cycle.renewals import is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Approval, OperatorRequest
 from bridge.model.stored.rotation_request import Request
 from bridge.model.stored.secret_version import SecretVersion
@@ -31,7 +31,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import KvDocument
 from bridge.model.versions.identity import Identity
-from bridge.model.versions.labels import ASIDE, END_ASKED, REQUESTED, origin_of
+from bridge.model.versions.labels import REQUESTED
 from bridge.report.log.actions import event_of
 from bridge.report.log.facts import Fact, facts_of
 
@@ -176,7 +176,7 @@ def _operator(
         return by_wish(wish)
     if action.reason == Reason.GOING_BACK:  # 2
         left = (m for m in mirrors if m.identity.version == fact.former)
-        return next((_by_rollback(m, mark) for m in left if (mark := _withdrawal(m))), None)
+        return next(filter(None, map(_by_rollback, left)), None)
     follows = event_of(action) in _FOLLOWING and action.reason != Reason.DRIFTED
     if follows and (command := _command(fact, mirrors)):  # 3
         return by_wish(command)
@@ -193,7 +193,7 @@ def _command(fact: Fact, mirrors: tuple[SecretVersion, ...]) -> OperatorRequest 
     for mirror in mirrors:
         if mirror.docker_name == fact.docker_secret and mirror.asked:
             return mirror.asked
-        if mirror.identity.version > (fact.version or 0) and _withdrawal(mirror):
+        if mirror.identity.version > (fact.version or 0) and VersionHistory(mirror).withdrawal:
             return mirror.asked
     return None
 
@@ -202,8 +202,8 @@ def _end_asked(
     action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...]
 ) -> OperatorRequest | None:
     """Return the command by which a credential ends at once, also where this act notes it."""
-    if isinstance(action, Annotate) and END_ASKED in action.put:
-        return OperatorRequest.read(action.put[END_ASKED])
+    if isinstance(action, Annotate) and action.end_asked:
+        return action.end_asked
     return next((m.end_asked for m in mirrors if m.docker_name == fact.docker_secret), None)
 
 
@@ -216,26 +216,16 @@ def _request(action: Action, fact: Fact, mirrors: tuple[SecretVersion, ...]) -> 
     return next((m.requested for m in mirrors if m.docker_name == fact.docker_secret), None)
 
 
-def _withdrawal(mirror: SecretVersion) -> Quarantine | None:
-    """Return the mark with which an operator set a version aside for all services."""
-    mark = mirror.asides.get("")
-    return mark if mark and mark.by == By.OPERATOR else None
-
-
-def _by_rollback(mirror: SecretVersion, mark: Quarantine) -> Mapping[str, object]:
-    return by_wish(mirror.asked) if mirror.asked else _by("rollback", "", mark.why, mark.at)
+def _by_rollback(mirror: SecretVersion) -> Mapping[str, object] | None:
+    rollback = VersionHistory(mirror).withdrawal
+    if rollback is None:
+        return None
+    return by_wish(mirror.asked) if mirror.asked else _by("rollback", "", rollback.why, rollback.at)
 
 
 def _by_hand(action: Action) -> Mapping[str, object] | None:
-    if not isinstance(action, Annotate) or action.reason != Reason.SET_ASIDE:
-        return None
-    marks = (Quarantine.read(text) for label, text in action.put.items() if _is_of_one(label))
-    mark = next((mark for mark in marks if mark.by == By.OPERATOR), None)
-    return _by("docker service rollback", "", "", mark.at) if mark else None
-
-
-def _is_of_one(label: str) -> bool:
-    return label.startswith(ASIDE) and label != aside_label()
+    at = action.rolled_back_at if isinstance(action, Annotate) else ""
+    return _by("docker service rollback", "", "", at) if at else None
 
 
 def _approved_by(
@@ -287,8 +277,7 @@ def _created(action: Action) -> str:
     """Return when Vault created the version that a Docker secret is made or taken over for."""
     if isinstance(action, CreateSecret):
         return action.identity.created
-    origin = origin_of(action.put) if isinstance(action, Annotate) else None
-    return origin.identity.created if origin else ""
+    return action.adopts.created if isinstance(action, Annotate) and action.adopts else ""
 
 
 def by_wish(wish: OperatorRequest) -> Mapping[str, object]:

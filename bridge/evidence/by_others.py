@@ -18,6 +18,7 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.view import SwarmView
@@ -174,19 +175,17 @@ def _while_away(view: SwarmView, instance: str, since: float) -> Iterator[_Move]
     """Yield what differs from the last rolls by a bridge, of services written since a time."""
     written = {service.id: service for service in view.services if service.written > since}
     given: defaultdict[str, dict[str, SecretVersion]] = defaultdict(dict)
-    for mirror in view.mirrors if written else ():
-        if mirror.instance != instance:
-            continue
-        for service_id in mirror.records.keys() & written.keys():
-            known = given[service_id].get(mirror.secret)
-            if known is None or _rolled_at(known, service_id) < _rolled_at(mirror, service_id):
-                given[service_id][mirror.secret] = mirror
+    rollouts = [
+        (moment(attempt.started), service_id, mirror)
+        for mirror in view.mirrors
+        if written and mirror.instance == instance
+        for service_id, attempt in VersionHistory(mirror).attempts.items()
+        if attempt.started
+    ]
+    for _, service_id, mirror in sorted(rollouts, key=lambda rollout: -rollout[0]):
+        given[service_id].setdefault(mirror.secret, mirror)
     for service in written.values():
         yield from _changes(service, given[service.id], _held(service, view, instance))
-
-
-def _rolled_at(mirror: SecretVersion, service_id: str) -> float:
-    return moment(mirror.records[service_id].at)
 
 
 def _changes(service: Service, had: _Held, has: _Held) -> Iterator[_Move]:
@@ -194,7 +193,7 @@ def _changes(service: Service, had: _Held, has: _Held) -> Iterator[_Move]:
         left, to = had.get(secret), has.get(secret)
         if left == to or (left and to and left.id == to.id):
             continue
-        if to and to.open_record(service.id):
+        if to and to.is_rolling_to(service.id):
             continue
         yield _Move(secret, service, left, to)
 

@@ -24,6 +24,7 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.leadership import Holder
 from bridge.model.reasons import Reason
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import (
     APPROVED,
     WISH,
@@ -255,7 +256,7 @@ class Operator:
         never = cannot_resync(secret)
         if never:
             raise WishRefused(never)
-        if own and not own[0].asides and own[0].shape == secret.content.shape:
+        if own and not own[0].quarantined and own[0].shape == secret.content.shape:
             return f"{own[0].docker_name} has the configured content already: nothing changes."
         said = f"The current version of {name} will be recreated with the present configuration."
         wish = self._wish(Do.RESYNC, why, shape=secret.content.shape)
@@ -391,11 +392,11 @@ def _unapproved(
     own: Iterable[SecretVersion], pending: OperatorRequest | None, all_waves: bool
 ) -> SecretVersion | None:
     """Return the version that an approval is for; None if none waits for it."""
-    newest = next((mirror for mirror in own if "" not in mirror.asides), None)
+    newest = next((mirror for mirror in own if not mirror.withdrawn), None)
     leaves = pending is not None and pending.do == Do.ROLLBACK and not pending.refused
-    if newest is None or leaves or newest.good or (newest.records and not all_waves):
+    if newest is None or leaves or newest.good:
         return None
-    return newest
+    return newest if all_waves or VersionHistory(newest).started is None else None
 
 
 def _number_of(docker_name: str, name: str, own: Sequence[SecretVersion]) -> int:

@@ -12,9 +12,21 @@ from enum import StrEnum
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.precheck import Precheck
 from bridge.model.reasons import Reason
-from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.reporting.events import Event
+from bridge.model.stored.marks import By, RollRecord
+from bridge.model.stored.requests import OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
+from bridge.model.text.times import moment
 from bridge.model.versions.identity import Identity
+from bridge.model.versions.labels import (
+    END_ASKED,
+    GOOD,
+    ROLL,
+    labels_by_service,
+    origin_of,
+    read_by_name,
+)
 from bridge.model.versions.source import Source
 
 
@@ -129,11 +141,29 @@ class TendGeneration:
         return f"{self.step} of {self.docker_name}"
 
 
+_TRANSITIONS = {
+    Reason.CONVERGED: Event.CONVERGED,
+    Reason.ROLL_FAILED: Event.SET_ASIDE,
+    Reason.SET_ASIDE: Event.SET_ASIDE,
+    Reason.SERVICE_UNHEALTHY: Event.SET_ASIDE,
+    Reason.CANNOT_BE_SCHEDULED: Event.BLOCKED,
+    Reason.IMAGE_MISSING: Event.BLOCKED,
+    Reason.CANNOT_START: Event.BLOCKED,
+    Reason.NO_LONGER_USED: Event.UNUSED,
+    Reason.RETIRING: Event.RETIRING,
+    Reason.CREDENTIAL_ENDED: Event.CREDENTIAL_ENDED,
+    Reason.WISH_REFUSED: Event.WISH_REFUSED,
+    Reason.WISHED: Event.WISH_DONE,
+    Reason.ADOPTED: Event.ADOPTED,
+}
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Annotate:
     """Set and remove labels of a Docker secret; all others stay.
 
-    Labels are the only part of a Docker secret that the engine lets anyone change.
+    Labels are the only part of a Docker secret that the engine lets anyone change. Reports read
+    ``transition`` and the properties after it, never ``put`` or ``drop``.
 
     Attributes:
         put: Labels to set.
@@ -175,6 +205,47 @@ class Annotate:
     def summary(self) -> str:
         """One line that describes the action."""
         return f"note on secret {self.docker_name}: {self.why}"
+
+    @property
+    def transition(self) -> Event:
+        """What happens to the version, by its name in the log; ``NOTED`` for mere bookkeeping."""
+        if self.reason == Reason.CONVERGED and GOOD in self.put:
+            return Event.GOOD
+        return _TRANSITIONS.get(self.reason, Event.NOTED)
+
+    @property
+    def service_id(self) -> str:
+        """The service that it is about; empty unless there is exactly one."""
+        ids = list(labels_by_service({**self.put, **dict.fromkeys(self.drop, "")}))
+        return ids[0] if len(ids) == 1 else ""
+
+    @property
+    def quarantines(self) -> int:
+        """How many quarantines it sets."""
+        return len(quarantines_in(self.put))
+
+    @property
+    def rolled_back_at(self) -> str:
+        """When the ``docker service rollback`` that it records was seen; else empty."""
+        marks = quarantines_in(self.put) if self.reason == Reason.SET_ASIDE else {}
+        return next((m.at for service, m in marks.items() if service and m.by == By.OPERATOR), "")
+
+    @property
+    def durations(self) -> list[float]:
+        """Seconds that each rollout took which it completes."""
+        records = read_by_name(self.put, ROLL, RollRecord.read).values()
+        return [max(0.0, moment(r.done) - moment(r.at)) for r in records if r.done and moment(r.at)]
+
+    @property
+    def adopts(self) -> Identity | None:
+        """The version that a hand-made secret becomes by it."""
+        origin = origin_of(self.put)
+        return origin.identity if origin else None
+
+    @property
+    def end_asked(self) -> OperatorRequest | None:
+        """The request that it records to end a credential at once."""
+        return OperatorRequest.read(self.put[END_ASKED]) if END_ASKED in self.put else None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -267,6 +338,11 @@ class NoteState:
     def summary(self) -> str:
         """One line that describes the action."""
         return f"note in the state config: {self.why}"
+
+    @property
+    def transition(self) -> Event:
+        """As for ``Annotate``."""
+        return _TRANSITIONS.get(self.reason, Event.NOTED)
 
 
 Action = (

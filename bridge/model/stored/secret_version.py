@@ -132,6 +132,21 @@ class SecretVersion:
         return ((source.namespace, source.mount, leased.role, self.identity.created),)
 
     @property
+    def quarantined(self) -> bool:
+        """Whether it is set aside for any service."""
+        return bool(self.asides)
+
+    @property
+    def withdrawn(self) -> bool:
+        """Whether it is set aside for all services."""
+        return "" in self.asides
+
+    @property
+    def failed_services(self) -> list[str]:
+        """Ids of the services whose failure is its fault alone; an empty id stands for all."""
+        return [service for service, mark in self.asides.items() if mark.by == By.FAILURE]
+
+    @property
     def outlived(self) -> bool:
         """Whether Vault was restored from an older snapshot, and so does not have it any more."""
         mark = self.asides.get("")
@@ -164,6 +179,10 @@ class SecretVersion:
         """Return whether Vault made it before another mirror, whatever their numbers."""
         return instant(self.identity.created) < instant(other.identity.created)
 
+    def is_rolling_to(self, service_id: str) -> bool:
+        """Return whether its rollout to a service has started and is not done."""
+        return self.open_record(service_id) is not None
+
     def rolled(self, service_id: str) -> bool:
         """Return whether a roll of the service to it is done, with or without a task."""
         record = self.records.get(service_id)
@@ -188,7 +207,7 @@ class SecretVersion:
         since it failed on what he chose: nothing else goes back to what is set aside for all.
         """
         record = self.open_record(service_id)
-        return bool(self.good or (record and record.back and "" in self.asides))
+        return bool(self.good or (record and record.back and self.withdrawn))
 
     def is_sound_for(self, service_id: str) -> bool:
         """Return whether a service has baked on it, or it has not failed: see ``has_failed``."""
@@ -267,6 +286,15 @@ by_order = attrgetter("order")
 """The sort key of mirrors: ``SecretVersion.order``."""
 
 
+def quarantines_in(labels: Mapping[str, str]) -> dict[str, Quarantine]:
+    """Return the quarantines by service id; the empty id is for all services."""
+    return {
+        key.removeprefix(ASIDE).removeprefix("."): Quarantine.read(value)
+        for key, value in labels.items()
+        if key == ASIDE or key.startswith(f"{ASIDE}.")
+    }
+
+
 def _read(secret: DockerSecret) -> SecretVersion | None:
     labels = secret.labels
     origin = origin_of(labels)
@@ -286,12 +314,7 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         good=labels.get(GOOD, ""),
         unused=labels.get(UNUSED, ""),
         same=labels.get(SAME, ""),
-        asides={
-            key.removeprefix(ASIDE).removeprefix("."): Quarantine.read(value)
-            for key, value in marks.items()
-            if key == ASIDE or key.startswith(f"{ASIDE}.")
-        }
-        or _NONE,
+        asides=quarantines_in(marks) or _NONE,
         records=read_by_name(marks, ROLL, RollRecord.read) or _NONE,
         leased=Leased.read(labels),
         shape=labels.get(SHAPE, ""),

@@ -20,7 +20,6 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import GOOD
 from bridge.report.log.facts import facts_of
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
@@ -37,21 +36,6 @@ _TENDED = {
     Tend.REVOKE: Event.LEASE_REVOKED,
     Tend.RELEASE: Event.CUSTODY_REVOKED,
     Tend.ROTATE: Event.STATIC_ROLE_ROTATED,
-}
-
-_NOTES = {
-    Reason.ROLL_FAILED: Event.SET_ASIDE,
-    Reason.SET_ASIDE: Event.SET_ASIDE,
-    Reason.SERVICE_UNHEALTHY: Event.SET_ASIDE,
-    Reason.CANNOT_BE_SCHEDULED: Event.BLOCKED,
-    Reason.IMAGE_MISSING: Event.BLOCKED,
-    Reason.CANNOT_START: Event.BLOCKED,
-    Reason.NO_LONGER_USED: Event.UNUSED,
-    Reason.RETIRING: Event.RETIRING,
-    Reason.CREDENTIAL_ENDED: Event.CREDENTIAL_ENDED,
-    Reason.WISH_REFUSED: Event.WISH_REFUSED,
-    Reason.WISHED: Event.WISH_DONE,
-    Reason.ADOPTED: Event.ADOPTED,
 }
 
 
@@ -114,7 +98,5 @@ def event_of(action: Action) -> Event:
             return Event.UPDATER_WOKEN
         case RemoveSecret():
             return Event.PRUNED
-        case Annotate() if action.reason == Reason.CONVERGED:
-            return Event.GOOD if GOOD in action.put else Event.CONVERGED
         case Annotate() | NoteState():
-            return _NOTES.get(action.reason, Event.NOTED)
+            return action.transition

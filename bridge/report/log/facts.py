@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 
 from bridge.model.cycle.actions import (
@@ -17,11 +17,10 @@ from bridge.model.cycle.actions import (
     WakeUpdater,
 )
 from bridge.model.reasons import Reason
-from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.identity import ONE_LIFE, Identity
-from bridge.model.versions.labels import labels_by_service, origin_of
 from bridge.model.versions.rotation import rotation_of
 
 
@@ -68,11 +67,10 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
         case TendGeneration() | RemoveSecret():
             return (_about(action, mirrors.get(action.secret_id)),)
         case Annotate():
-            origin = origin_of(action.put)
-            if origin:  # it becomes a mirror by this
-                return (_made(action, instance, origin.identity),)
-            services = labels_by_service({**action.put, **dict.fromkeys(action.drop, "")})
-            return (_about(action, mirrors.get(action.secret_id), _name(services, view)),)
+            if identity := action.adopts:
+                return (_made(action, instance, identity),)
+            found = view.service_by_id.get(action.service_id) if view else None
+            return (_about(action, mirrors.get(action.secret_id), found.name if found else ""),)
         case RollService():
             back = action.reason == Reason.GOING_BACK
             service = action.service_name
@@ -117,16 +115,9 @@ def _of(mirror: SecretVersion, service: str) -> Fact:
     )
 
 
-def _name(services: Iterable[str], view: SwarmView | None) -> str:
-    """Return the service that a note is about; empty if it is not about one."""
-    ids = list(services)
-    service = view.service_by_id.get(ids[0]) if view and len(ids) == 1 else None
-    return service.name if service else ""
-
-
 def _moved(swap: Swap, service: str, mirrors: Mapping[str, SecretVersion], *, back: bool) -> Fact:
     to = mirrors.get(swap.to_id)
-    left = max((m for key in swap.replaces if (m := mirrors.get(key))), key=_order, default=None)
+    left = max((m for key in swap.replaces if (m := mirrors.get(key))), key=by_order, default=None)
     of = left if back and left else to
     return Fact(
         secret=swap.secret,
@@ -136,7 +127,3 @@ def _moved(swap: Swap, service: str, mirrors: Mapping[str, SecretVersion], *, ba
         rotation=of.rotation if of else "",
         docker_secret=swap.to_name,
     )
-
-
-def _order(mirror: SecretVersion) -> tuple[int, ...]:
-    return mirror.order

@@ -6,7 +6,7 @@ cached until the next cycle.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, cast
 
 from prometheus_client import (
@@ -36,9 +36,9 @@ from bridge.model.cycle.leadership import TTL
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.report import CycleReport
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import RollRecord
+from bridge.model.reporting.events import Event
 from bridge.model.text.times import instant
-from bridge.model.versions.labels import ASIDE, INSTANCE, REMADE, ROLL
+from bridge.model.versions.labels import INSTANCE, REMADE
 from bridge.model.versions.rotation import rotation_of
 from bridge.report.http.answers import Answer, Known
 from bridge.report.http.probes import readyz
@@ -105,8 +105,7 @@ class Metrics:
     def _done(self, outcome: Outcome, report: CycleReport) -> None:
         """Count what a completed action means for rolls, and for the steps of a version.
 
-        A converged roll is recognised by its label, which also has its start time. A version that
-        is created again was mirrored long ago.
+        A version that is created again was mirrored long ago.
         """
         match outcome.action:
             case CreateSecret() as create if not outcome.message and REMADE not in create.labels:
@@ -120,14 +119,13 @@ class Metrics:
             case RollService() as roll:
                 back = roll.reason == Reason.GOING_BACK
                 self._rolls.labels(names.WENT_BACK if back else names.BEGUN).inc()
-            case Annotate(reason=Reason.CONVERGED) as note:
+            case Annotate(transition=Event.CONVERGED) as note:
                 exemplar = _exemplar_of(note, report)
-                for seconds in _durations(note.put):
+                for seconds in note.durations:
                     self._rolls.labels(names.CONVERGED).inc(1, exemplar)
                     self._roll_seconds.observe(seconds, exemplar)
             case Annotate(reason=Reason.ROLL_FAILED) as note:
-                failed = sum(key == ASIDE or key.startswith(f"{ASIDE}.") for key in note.put)
-                self._rolls.labels(names.FAILED).inc(failed, _exemplar_of(note, report))
+                self._rolls.labels(names.FAILED).inc(note.quarantines, _exemplar_of(note, report))
             case _:
                 pass
 
@@ -251,14 +249,6 @@ def _counts(metric: Metric, tally: Counters[Any]) -> CounterMetricFamily:
     for ending, count in tally.counts().items():
         family.add_metric((ending,), count)
     return family
-
-
-def _durations(put: Mapping[str, str]) -> Iterator[float]:
-    """Yield the durations of the rolls that these labels mark as done."""
-    for key, value in put.items():
-        record = RollRecord.read(value) if key.startswith(ROLL) else None
-        if record and record.done:
-            yield max(0.0, (instant(record.done) - instant(record.at)) / 1e9)
 
 
 def action_name(action: Action) -> str:

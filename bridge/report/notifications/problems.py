@@ -13,8 +13,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.report import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reporting.events import Event
 from bridge.model.stored.leased import Life
-from bridge.model.versions.labels import GOOD
 from bridge.report.status.first_expiry import first_end
 
 SWARM_AWAY = "SwarmUnreachable"
@@ -222,7 +222,7 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
         return None
     if isinstance(action, MintGeneration) and action.reason == Reason.LEASE_VANISHED:
         return Happening(Topic.LEASE_DANGER, action.secret, action.reason, action.why)
-    if not isinstance(action, Annotate) or GOOD not in action.put:
+    if not isinstance(action, Annotate) or action.transition != Event.GOOD:
         return None
     mirrors = world.swarm.mirrors_of(instance, action.secret)  # the newest first
     new = next((mirror for mirror in mirrors if mirror.id == action.secret_id), None)

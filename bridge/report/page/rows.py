@@ -11,8 +11,8 @@ from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCond
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOBODY_AWAITED, NOT_CONFIGURED, VAULT_AWAY, State
 from bridge.model.reporting.vitals import words_of_vault
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.leased import Life
-from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment
@@ -99,16 +99,17 @@ def row_of(condition: Condition, scene: Scene) -> Row:
 def _setback(condition: Condition, scene: Scene) -> str:
     """A version counts as rolled back only once no task has it."""
     newest = next(iter(scene.mirrors_of(condition.name)), None)
-    if newest is None or not newest.asides or condition.state == State.SYNCED:
+    if newest is None or not newest.quarantined or condition.state == State.SYNCED:
         return ""
     version = newest.identity.version
     if condition.vault_version not in (None, version):
         return ""
-    failed = any(mark.by in FAILURES for mark in newest.asides.values())
+    history = VersionHistory(newest)
+    failed = any(attempt.failed for attempt in history.attempts.values())
     words = f"v{version} {'failed' if failed else 'set aside'}"
     if newest.id in scene.world.swarm.live_ids:
         return f"{words}, still in use"
-    return f"{words}, rolled back" if newest.records or any(newest.asides) else words
+    return f"{words}, rolled back" if history.reached_a_service else words
 
 
 def details_of(condition: Condition, scene: Scene) -> Details:

@@ -10,8 +10,9 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise
 from math import log1p
 
+from bridge.model.stored.history import Span
 from bridge.report.page.times import ago, span
-from bridge.report.page.view import Band, Lane, Rotation, Segment, Span, Tick, Timeline
+from bridge.report.page.view import Band, Lane, Rotation, Segment, Tick, Timeline
 
 WIDTH = 460.0
 _LEFT = 38.0

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from bridge.model.reasons import State
+from bridge.model.stored.history import Span
 from bridge.report.status.marks import Mark
 
 
@@ -81,14 +82,6 @@ class ServiceLine:
     tasks: tuple[TaskCount, ...]
     wanted: int | None
     remedy: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class Span:
-    """A period of time; ``until`` is None while it lasts."""
-
-    since: float
-    until: float | None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

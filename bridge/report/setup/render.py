@@ -51,7 +51,7 @@ def current_names(desired: Desired, swarm: SwarmView) -> Names:
     found: dict[str, SecretVersion] = {}
     for secret in desired.secrets:
         own = swarm.mirrors_of(desired.instance, secret.name)
-        usable = (m for m in own if m.identity.source == secret.source and not m.asides)
+        usable = (m for m in own if m.identity.source == secret.source and not m.quarantined)
         newest = next((m for m in usable if not (m.leased and m.leased.over)), None)
         if newest:
             found[secret.name] = newest

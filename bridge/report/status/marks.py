@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from bridge.model.stored.marks import By
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -30,15 +30,6 @@ class Mark:
     def __str__(self) -> str:
         when = f" ({timestamp(self.at)})" if self.at is not None else ""
         return f"{self.what}{when}" + (f": {self.why}" if self.why else "")
-
-
-_BY = {
-    By.FAILURE: "set aside: it failed",
-    By.SUSPECT: "suspect: it failed together with another version",
-    By.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
-    By.OPERATOR: "set aside by an operator",
-    By.RESTORE: "set aside: Vault was restored from a snapshot of before it",
-}
 
 
 def marks_of(name: str, mirrors: Iterable[SecretVersion], swarm: SwarmView) -> tuple[Mark, ...]:
@@ -75,18 +66,11 @@ def _who(name: str) -> str:
 def _versions(mirrors: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Mark]:
     for mirror in mirrors:
         version = f"v{mirror.identity.version}"
-        if (asked := mirror.asked) and "" not in mirror.asides:
+        if (asked := mirror.asked) and not mirror.withdrawn:
             what = f"{_who(asked.by)}: {asked.do} of {version}, which services follow"
             yield Mark(what, known_moment(asked.at), asked.why)
-        for service_id, aside in mirror.asides.items():
-            place = f"{version} on {_name(service_id, swarm)}" if service_id else version
-            yield Mark(f"{place} {_BY[aside.by]}", known_moment(aside.at), aside.why)
-        for service_id, block in mirror.blocks.items():
-            tries = f", tried {block.tries} times" if block.tries > 1 else ""
-            what = f"{version} on {_name(service_id, swarm)} is blocked ({block.reason}{tries})"
-            yield Mark(what, known_moment(block.at), block.why)
-
-
-def _name(service_id: str, swarm: SwarmView) -> str:
-    service = swarm.service_by_id.get(service_id)
-    return service.name if service else service_id
+        for each in VersionHistory(mirror).setbacks():
+            service = swarm.service_by_id.get(each.service_id)
+            name = service.name if service else each.service_id
+            place = f"{version} on {name}" if name else version
+            yield Mark(f"{place} {each.what}", known_moment(each.at), each.why)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from rich.console import Console
@@ -10,7 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.stored.marks import FAILURES
+from bridge.model.stored.history import Attempt, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import largest_unit, moment
@@ -57,7 +57,7 @@ def print_one(
     print_words("", console)
     print_table(_services(condition, now), console)
     parts = {
-        "Rolls": list(_rolls(mirrors, swarm)),
+        "Rolls": _rolls(mirrors, swarm),
         "Marks": list(map(str, marks_of(condition.name, mirrors, swarm))),
         "Credentials": lease_words(condition, now),
     }
@@ -97,15 +97,16 @@ def standing(mirror: SecretVersion) -> str:
         return "ended"
     if mirror.leased and mirror.leased.retiring:
         return "retiring"
-    if mirror.asides:
-        return "set aside" if "" in mirror.asides else "set aside in part"
+    if mirror.quarantined:
+        return "set aside" if mirror.withdrawn else "set aside in part"
     if mirror.unused:
         return "failed" if mirror.has_failed else "unused"
     if mirror.has_failed:
         return "failed before"
     if mirror.good:
         return "good"
-    return "untried" if any(map(mirror.untried, mirror.records)) else "on trial"
+    attempts = VersionHistory(mirror).attempts.values()
+    return "untried" if any(attempt.untried for attempt in attempts) else "on trial"
 
 
 def _services(condition: Condition, now: float) -> Table:
@@ -125,28 +126,22 @@ def _services(condition: Condition, now: float) -> Table:
     return table
 
 
-def _rolls(mirrors: Sequence[SecretVersion], swarm: SwarmView) -> Iterator[str]:
-    """Yield the recorded rolls, the newest first."""
-    found = [roll for mirror in mirrors for roll in _rolls_to(mirror, swarm)]
-    yield from (words for _, words in sorted(found, reverse=True))
+def _rolls(mirrors: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
+    """Return the recorded rolls, the newest first."""
+    found = (
+        (each.failed or each.started, f"v{m.identity.version} on {service.name}: {_result(each)}")
+        for m in mirrors
+        for service_id, each in VersionHistory(m).attempts.items()
+        if (service := swarm.service_by_id.get(service_id))
+    )
+    return [line for _, line in sorted(found, reverse=True)]
 
 
-def _rolls_to(mirror: SecretVersion, swarm: SwarmView) -> Iterator[tuple[str, str]]:
-    """Yield a time and a line for each roll to a version.
-
-    Of a roll that failed only the mark stays: its record is dropped when the service has gone back.
-    """
-    version, services = f"v{mirror.identity.version}", swarm.service_by_id
-    failed = {place: mark.at for place, mark in mirror.asides.items() if mark.by in FAILURES}
-    for place, at in failed.items():
-        if place in services:
-            yield at, f"{version} on {services[place].name}: failed {at}"
-    for place, record in mirror.records.items():
-        if place in services and place not in failed:
-            ended = "not finished"
-            if record.done:
-                ended = f"took {largest_unit(moment(record.done) - moment(record.at))}"
-            yield record.at, f"{version} on {services[place].name}: begun {record.at}, {ended}"
+def _result(attempt: Attempt) -> str:
+    if attempt.failed:
+        return f"failed {attempt.failed}"
+    took = largest_unit(moment(attempt.done) - moment(attempt.started))
+    return f"begun {attempt.started}, " + (f"took {took}" if attempt.done else "not finished")
 
 
 def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:

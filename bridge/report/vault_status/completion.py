@@ -36,12 +36,12 @@ def complete_version(
 def _is_in_doubt(condition: Condition, mirror: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
-    return rollback or swarm.blind or bool(mirror.asides) or condition.reason in _MAY_BE_INVALID
+    return rollback or swarm.blind or mirror.quarantined or condition.reason in _MAY_BE_INVALID
 
 
 def _runs(condition: ServiceCondition, mirror: SecretVersion, swarm: SwarmView) -> bool:
     service = swarm.service_by_name.get(condition.name)
-    if service is None or mirror.id not in service.secret_ids or mirror.open_record(service.id):
+    if service is None or mirror.id not in service.secret_ids or mirror.is_rolling_to(service.id):
         return False
     if condition.state == State.ROLLING or condition.reason == Reason.SERVICE_UNHEALTHY:
         return False

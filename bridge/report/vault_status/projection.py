@@ -14,7 +14,6 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
 from bridge.model.versions.source import Source
@@ -161,7 +160,7 @@ class _Secret:
             rollout=self._rollout(),
             seen=seen,
             complete=_version(complete) if complete else None,
-            failed=tuple(_version(mirror) for mirror in self.mirrors if _failed_on(mirror)),
+            failed=tuple(_version(mirror) for mirror in self.mirrors if mirror.failed_services),
             former=former_value(complete if is_current else None, self.mirrors, swarm),
         )
         reason = self.cause or self._trouble() or condition.reason
@@ -196,7 +195,7 @@ class _Secret:
     def _failure(self, seen: Version | None) -> str:
         swarm = self.world.swarm
         current = next((m for m in self.mirrors if self.source.leased or _version(m) == seen), None)
-        if current is None or not (ids := _failed_on(current)):
+        if current is None or not (ids := current.failed_services):
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
         users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
@@ -214,15 +213,10 @@ class _Secret:
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
             return None
         readable = self.source.versions(document, vault.as_of)
-        good = (m.identity for m in self.mirrors if m.good and not m.asides and m.id in used)
+        good = (m.identity for m in self.mirrors if m.good and not m.quarantined and m.id in used)
         return next(
             (v.version for v in good if v in readable and v.version < document.current), None
         )
-
-
-def _failed_on(mirror: SecretVersion) -> list[str]:
-    """Return the ids of the services that a version failed on; an empty id stands for all."""
-    return [service for service, mark in mirror.asides.items() if mark.by == By.FAILURE]
 
 
 def _current(source: Source, vault: VaultView) -> Version | None:

@@ -1,0 +1,126 @@
+"""The history of a secret version, derived from its marks, for the reports that show the past.
+
+What a service is doing now is its ``RolloutStatus``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import known_moment, moment
+
+_QUARANTINES = {
+    By.FAILURE: "set aside: it failed",
+    By.SUSPECT: "suspect: it failed together with another version",
+    By.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
+    By.OPERATOR: "set aside by an operator",
+    By.RESTORE: "set aside: Vault was restored from a snapshot of before it",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """A period of time; ``until`` is None while it lasts."""
+
+    since: float
+    until: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """The last rollout of a version to one service. Times are RFC 3339, or empty.
+
+    ``started`` is lost once the service has rolled back from a failure. ``untried`` means that the
+    service had no task to prove the version.
+    """
+
+    started: str
+    done: str
+    failed: str
+    untried: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Setback:
+    """A quarantine or a blocked rollout, in words. An empty ``service_id`` means all services."""
+
+    service_id: str
+    what: str
+    at: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class VersionHistory:
+    """What happened to a version. Times are seconds since the epoch, or None if not known."""
+
+    version: SecretVersion
+
+    @property
+    def attempts(self) -> dict[str, Attempt]:
+        """By service id; the empty id holds a failure that counts for all services."""
+        failed = {s: mark.at for s, mark in self.version.asides.items() if mark.by in FAILURES}
+        return {s: Attempt("", "", at) for s, at in failed.items()} | {
+            s: Attempt(record.at, record.done, failed.get(s, ""), bool(self.version.untried(s)))
+            for s, record in self.version.records.items()
+        }
+
+    def setbacks(self) -> Iterator[Setback]:
+        """Yield the quarantines, then the blocked rollouts."""
+        for service_id, mark in self.version.asides.items():
+            yield Setback(service_id, _QUARANTINES[mark.by], mark.at, mark.why)
+        for service_id, block in self.version.blocks.items():
+            tries = f", tried {block.tries} times" if block.tries > 1 else ""
+            yield Setback(service_id, f"is blocked ({block.reason}{tries})", block.at, block.why)
+
+    @property
+    def withdrawal(self) -> Setback | None:
+        """An operator's rollback of all services."""
+        mark = self.version.asides.get("")
+        if mark is None or mark.by != By.OPERATOR:
+            return None
+        return Setback("", _QUARANTINES[mark.by], mark.at, mark.why)
+
+    @property
+    def reached_a_service(self) -> bool:
+        """Whether any service was updated to it, even one that has rolled back since."""
+        return bool(self.version.records) or any(self.version.asides)
+
+    @property
+    def started(self) -> float | None:
+        """When the first service was updated to it, as far as records exist."""
+        times = (moment(record.at) for record in self.version.records.values())
+        return min(filter(None, times), default=None)
+
+    @property
+    def quarantined(self) -> float | None:
+        """When it was last quarantined."""
+        return max((moment(mark.at) for mark in self.version.asides.values()), default=0) or None
+
+    @property
+    def ended(self) -> float | None:
+        """When its credential was seen to have ended; without one, when it became unused."""
+        leased = self.version.leased
+        return known_moment(leased.ended if leased else self.version.unused)
+
+    @property
+    def changed(self) -> float:
+        """When it was last mirrored, found good or quarantined."""
+        return max(self.version.created, moment(self.version.good), self.quarantined or 0)
+
+    def overlap(self, older: VersionHistory) -> Span | None:
+        """Return when it and an older version were both valid; without a lease, both in use.
+
+        Only for a lease does the bridge know how long a value is accepted.
+        """
+        version = self.version
+        if version.leased:
+            since: float | None = moment(version.identity.created, version.created)
+            ends = [older.ended, self.ended]
+        else:
+            since, ends = self.started, [older.ended, known_moment(version.good), self.quarantined]
+        until = min(filter(None, ends), default=None)
+        return None if since is None or (until and until <= since) else Span(since, until)
