@@ -193,7 +193,7 @@ def _command(fact: Fact, mirrors: tuple[SecretVersion, ...]) -> OperatorRequest 
     for mirror in mirrors:
         if mirror.docker_name == fact.docker_secret and mirror.asked:
             return mirror.asked
-        if mirror.identity.version > (fact.version or 0) and VersionHistory(mirror).withdrawal:
+        if mirror.identity.version > (fact.version or 0) and mirror.rolled_back:
             return mirror.asked
     return None
 

@@ -24,7 +24,6 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.leadership import Holder
 from bridge.model.reasons import Reason
-from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import (
     APPROVED,
     WISH,
@@ -394,9 +393,9 @@ def _unapproved(
     """Return the version that an approval is for; None if none waits for it."""
     newest = next((mirror for mirror in own if not mirror.withdrawn), None)
     leaves = pending is not None and pending.do == Do.ROLLBACK and not pending.refused
-    if newest is None or leaves or newest.good:
+    if newest is None or leaves or newest.good or (newest.begun and not all_waves):
         return None
-    return newest if all_waves or VersionHistory(newest).started is None else None
+    return newest
 
 
 def _number_of(docker_name: str, name: str, own: Sequence[SecretVersion]) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 
 
@@ -38,6 +39,7 @@ class ServiceCondition:
         changed: When its roll to a version last began or ended, seconds since the epoch; None
             where nobody has rolled it.
         asked_by: Why it gets the secret.
+        phase: Of its rollout, across all its secrets; None where the bridge does not follow it.
     """
 
     name: str
@@ -48,6 +50,7 @@ class ServiceCondition:
     tasks: tuple[int, int] | None = None
     changed: float | None = None
     asked_by: AskedBy = AskedBy.FILE
+    phase: Phase | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

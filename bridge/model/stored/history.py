@@ -79,15 +79,13 @@ class VersionHistory:
     @property
     def withdrawal(self) -> Setback | None:
         """An operator's rollback of all services."""
-        mark = self.version.asides.get("")
-        if mark is None or mark.by != By.OPERATOR:
-            return None
-        return Setback("", _QUARANTINES[mark.by], mark.at, mark.why)
+        for_all = (each for each in self.setbacks() if not each.service_id)
+        return next(for_all) if self.version.rolled_back else None
 
     @property
     def reached_a_service(self) -> bool:
         """Whether any service was updated to it, even one that has rolled back since."""
-        return bool(self.version.records) or any(self.version.asides)
+        return self.version.begun or any(self.version.quarantined_for)
 
     @property
     def started(self) -> float | None:

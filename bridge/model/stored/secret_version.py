@@ -142,6 +142,31 @@ class SecretVersion:
         return "" in self.asides
 
     @property
+    def quarantined_for(self) -> frozenset[str]:
+        """Ids of the services that it is set aside for; an empty id stands for all."""
+        return frozenset(self.asides)
+
+    @property
+    def rolled_back(self) -> bool:
+        """Whether an operator has set it aside for all services."""
+        return self.withdrawn and self.asides[""].by == By.OPERATOR
+
+    @property
+    def begun(self) -> bool:
+        """Whether a rollout of it is recorded, done or not."""
+        return bool(self.records)
+
+    @property
+    def rolling(self) -> bool:
+        """Whether a rollout of it is open."""
+        return any(not record.done for record in self.records.values())
+
+    @property
+    def blocked(self) -> bool:
+        """Whether a rollout of it is blocked, or being tried again after that."""
+        return bool(self.blocks)
+
+    @property
     def failed_services(self) -> list[str]:
         """Ids of the services whose failure is its fault alone; an empty id stands for all."""
         return [service for service, mark in self.asides.items() if mark.by == By.FAILURE]

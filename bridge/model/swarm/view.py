@@ -194,6 +194,10 @@ class SwarmView:
             if not record.done
         )
 
+    def rolling_to(self, instance: str, service_id: str) -> list[SecretVersion]:
+        """Return the versions that a bridge is rolling out to a service, in its spec or not."""
+        return [m for m in self.open_records.get(service_id, ()) if m.instance == instance]
+
     # --- what uses a Docker secret ---------------------------------------------------------------
 
     @cached_property

@@ -199,11 +199,7 @@ def moving(view: SwarmView, instance: str) -> frozenset[str]:
        they should be. The engine ends and starts tasks without an event.
     """
     own = {mirror.id for mirror in view.mirrors if mirror.instance == instance}
-    rolled = {
-        service_id
-        for service_id, mirrors in view.open_records.items()
-        if service_id in view.service_by_id and any(mirror.id in own for mirror in mirrors)
-    }  # 1
+    rolled = {service.id for service in view.services if view.rolling_to(instance, service.id)}  # 1
     proving = {
         service.id
         for mirror_id in own

@@ -76,7 +76,7 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
             service = action.service_name
             return tuple(_moved(swap, service, mirrors, back=back) for swap in action.swaps)
         case WakeUpdater():
-            rolled = view.open_records.get(action.service_id, ()) if view else ()
+            rolled = view.rolling_to(instance, action.service_id) if view else ()
             return tuple(_of(m, action.service_name) for m in rolled) or (
                 Fact(service=action.service_name),
             )
