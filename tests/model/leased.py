@@ -59,6 +59,7 @@ class LeasedMachine(Promises):
     Attributes:
         good_cycles: When the bridge ran a cycle, in a second in which nothing was away or failed.
         trouble_at: When each secret and each service last had trouble of its own, by name.
+        requested: The secrets of which people have asked for another generation.
         revoked: The secrets whose credentials people revoked, once for each time.
         crashes: Whether tasks exit when their credential is invalid.
     """
@@ -71,6 +72,7 @@ class LeasedMachine(Promises):
         self.good_cycles: list[float] = []
         self._troubled = 0.0
         self.trouble_at: dict[str, float] = {}
+        self.requested: set[str] = set()
         self.revoked: list[str] = []
         self.kind = "dynamic"
         self.crashes = False
@@ -197,9 +199,9 @@ class LeasedMachine(Promises):
             self.tick()
             self.cycle()
 
-    @step(times=range(20, 51))
+    @step(times=[20, 35, 50, 90])
     def a_long_time_passes(self, times: int) -> None:
-        self.time_passes(times)
+        self.seconds_pass(times)
 
     @step(times=[1, 2, 5, 12, 25])
     def time_passes_unseen(self, times: int) -> None:
@@ -297,11 +299,14 @@ class LeasedMachine(Promises):
 
     @step(name=NAMES, default=[20.0, 60.0], longest=[200.0, 1e5])
     def a_role_changes(self, name: str, default: float, longest: float) -> None:
+        """A lease shorter than the role's new TTL looks capped, and may be replaced early."""
+        self.requested.add(name)
         self.troubled(name)
         self.leases.set_role(name, default, longest)
 
     @step()
     def somebody_asks_for_a_rotation(self) -> None:
+        self.requested |= LEASED.keys()
         self.vault.write("go", "again")
 
     @step()
@@ -322,6 +327,7 @@ class LeasedMachine(Promises):
     )
     def rotate(self, name: str, kind: str, how: str) -> None:
         self.troubled(name)
+        self.requested.add(name)
         self.leases.passwords = [kind] if kind else []
         if not self.is_issued_by_us(name):
             made = self.leases.issue(DatabaseRole("", "db", name), custody_meta("default", name))
@@ -338,7 +344,7 @@ class LeasedMachine(Promises):
     def a_whole_rotation(self, name: str, kind: str, how: str) -> None:
         """One that is left in peace until it has ended, well or not."""
         self.rotate(name, kind, how)
-        self.time_passes(20)
+        self.seconds_pass(20)
 
     @step(name=NAMES, do=["rollback", "rollback", "retry", "resume"])
     def wish(self, name: str, do: str) -> None:
@@ -404,6 +410,15 @@ class LeasedMachine(Promises):
     def no_longer_passes(self, name: str) -> None:
         """Its tasks stay up, and its verification fails, if there is one."""
         self.refuted.add(name)
+
+    @step(name=list(SERVICES), seconds=[10, 25, 90])
+    def ill_during_a_rotation(self, name: str, seconds: int) -> None:
+        """The retry budget may be spent meanwhile, and the credential may expire."""
+        self.falls_ill(name)
+        self.rotate("db", "", "")
+        self.seconds_pass(seconds)
+        self.all_are_cured()
+        self.seconds_pass(60)
 
     @step()
     def all_are_cured(self) -> None:

@@ -6,16 +6,20 @@ the trouble ends each secret has one user, on which all its services are.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
-from bridge.model.stored.marks import By
+from bridge.model.stored.leased import Gone
+from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import ACCESSOR, LEASE
+from bridge.sources.database.source import DatabaseRole
 from tests.model.bench import LONGEST_PAUSE
 from tests.model.leased import (
     GRACE,
@@ -52,6 +56,9 @@ class LeasedModel(LeasedMachine):
         self._invalid: set[str] = set()
         self._few_at: dict[str, float] = {}
         self._outage_at = 0.0
+        self._newest: dict[str, SecretVersion] = {}
+        self._failures: Counter[str] = Counter()
+        self._last_tries: Counter[str] = Counter()
 
     # --- what must always hold -------------------------------------------------------------------
 
@@ -106,6 +113,43 @@ class LeasedModel(LeasedMachine):
                 assert token.renewed is not None, mirror
             if self.alone:
                 assert not mirror.leased.ended, mirror
+                self.it_is_not_known_to_be_gone(mirror)
+
+    def it_is_not_known_to_be_gone(self, mirror: SecretVersion) -> None:
+        """Not even a rollback goes to a lease that Vault has just said it does not have."""
+        assert self.former
+        answer = self.former.vault.generations.get(mirror.id)
+        assert not (answer and isinstance(answer.lease, Gone)), mirror
+
+    def the_bridge_has_written(self) -> None:
+        for name in filter(self.is_issued_by_us, LEASED):
+            own, former = self.look().mirrors_of("default", name), self._newest.get(name)
+            if former and own[0].order > former.order:
+                marks = {mark.by for mark in former.asides.values() if not former.good}
+                self._failures[name] = self._failures[name] + 1 if marks & FAILURES else 0
+                if marks & {By.FAILURE, By.SERVICE} and name not in self.requested:
+                    self.the_retry_is_within_the_budget(former, own[1:])
+                self.requested.discard(name)
+            if own:
+                self._newest[name] = own[0]
+
+    def the_retry_is_within_the_budget(
+        self, failed: SecretVersion, own: Collection[SecretVersion]
+    ) -> None:
+        """I11: three in a row, three more before an expiry, one for each timeout in a lockout."""
+        now, used, failures = self.clock(), self.in_use(), self._failures[failed.secret]
+        valid = [mirror for mirror in own if self.is_valid(mirror)]
+        locked_out = any(m.id in used for m in own if m not in valid)
+        locked_out |= all(mirror.asides and not mirror.good for mirror in valid)
+        if now - failed.created >= TIMEOUT and (failures < 3 or locked_out):
+            return
+        lives = (self.credential(mirror) for mirror in valid)
+        expiring = [
+            life.id for life in lives if life.started + life.longest <= now + 2 * TIMEOUT + 1
+        ]
+        assert any(self._last_tries[key] < 3 for key in expiring), (failed, self.plan)
+        if failures >= 3:
+            self._last_tries[min(expiring, key=self._last_tries.__getitem__)] += 1
 
     def tick(self) -> None:
         if not self.good_cycles or self.good_cycles[-1] < self.clock() - LONGEST_PAUSE:
@@ -125,10 +169,22 @@ class LeasedModel(LeasedMachine):
         view = self.look()
         self.troubled(*self.swarm.sick, *(self.refuted if self.desired.verify else ()))
         self.troubled(*(name for name in LEASED if {"", name} & view.pauses.keys()))
+        if (self.calm_for("db") <= ONE_ROLL or self.nodes_down()) and self.pair_is_split():
+            self.troubled("db")  # what trouble has split stays so
         for service in view.services:
             values = (self.swarm.value(i) for i in service.secret_ids - self._invalid)
             if any(value in (POISON, LATE) for value in values):
                 self.troubled(service.name)
+
+    def pair_is_split(self) -> bool:
+        """Tell whether both static roles are in use, so that neither can be rotated."""
+        if self.kind != "static":
+            return False
+        used = self.in_use()
+        return (
+            sum(m.id in used and self.is_valid(m) for m in self.look().mirrors_of("default", "db"))
+            > 1
+        )
 
     def nobody_is_locked_out(self, mirror: SecretVersion) -> None:
         """An invalid credential is in use only by recent trouble of its own secret or services."""
@@ -194,7 +250,7 @@ class LeasedModel(LeasedMachine):
             assert handle in named or self.clock() <= started + longest, handle
 
     def few_credentials_live_at_once(self) -> None:
-        """Four, and one that an operator rolled back: I4 keeps it until a newer one is good."""
+        """While all nodes are up: four, and one that an operator rolled back."""
         for name in LEASED:
             named = [
                 m
@@ -210,6 +266,10 @@ class LeasedModel(LeasedMachine):
         """The trouble ends, and services recover; only then is everything rotated once more."""
         self.trouble_ends()
         self.services_recover()
+        if self.pair_is_split():
+            assert not self.is_reported_synced("db"), self.plan
+            self.wish("db", "rollback")
+            self.seconds_pass(60, rest=3)
         for name in LEASED:
             self.rotate(name, "", "")
         self.vault.write("key", "plain")
@@ -246,7 +306,9 @@ class LeasedModel(LeasedMachine):
             self.swarm.node_up(node)
         self.leases.passwords = []
         for name in LEASED:
-            self.leases.set_role(name, 60.0, 1e6)
+            self.a_role_changes(
+                name, self.leases.role(DatabaseRole("", "db", name)).default_ttl, 1e6
+            )
         for role in PAIR if self.kind == "static" else ():
             self.vault.statics.set_role(role, 1e6)
         ageless = (
@@ -279,7 +341,7 @@ def test_many_random_examples(batch: int) -> None:
 # --- what few random examples may not come to ----------------------------------------------------
 
 
-def at_rest(actions: list[str], *, longest: float = 1e5) -> LeasedModel:
+def at_rest(actions: list[str], *, longest: float = 1e5, **more: Any) -> LeasedModel:
     """Return a model at rest, with tasks on each node."""
     made = LeasedModel()
     made.begin(
@@ -292,6 +354,7 @@ def at_rest(actions: list[str], *, longest: float = 1e5) -> LeasedModel:
         longest=longest,
         every=None,
         verified=False,
+        **more,
     )
     return made
 
@@ -323,7 +386,7 @@ def test_few_generations_are_made_for_a_service_that_fails_on_all(model: LeasedM
     model.rotate("mq", "", "first")
     model.falls_ill("b")
     model.rotate("db", "", "")
-    model.time_passes(180)
+    model.seconds_pass(180)
     model.few_credentials_live_at_once()
     model.teardown()
 
@@ -338,14 +401,13 @@ def test_suspects_do_not_pile_up_where_an_operator_asks_for_more(model: LeasedMo
     model.teardown()
 
 
-@pytest.mark.xfail(strict=True, reason="after an expiry the next try waits 16 timeouts")
 def test_a_service_that_crashes_does_not_keep_others_rolling_until_a_hard_end() -> None:
     """I11. Swarm rolls it back to the credential that expires, so tries go on after the third."""
     model = at_rest(["rollback", "rollback"], longest=300.0)
     model.falls_ill("a")
-    model.time_passes(300)
+    model.seconds_pass(300)
     tries = model.look().mirrors_of("default", "db")[0].identity.version - 1
-    assert 3 < tries <= 7
+    assert 3 < tries <= 6
     model.teardown()
 
 
@@ -376,9 +438,56 @@ def test_what_was_rolled_back_outlasts_a_successor_that_fails(model: LeasedModel
 def test_a_service_that_recovers_just_before_a_hard_end_gets_a_credential() -> None:
     model = at_rest(["rollback", "rollback"], longest=300.0)
     model.falls_ill("a")
-    model.time_passes(284)
+    model.seconds_pass(284)
     model.swarm.sick.clear()
     model.time_passes(ONE_ROLL)
     view = model.look()
     assert view.mirrors_of("default", "db")[0].id in view.service_by_name["a"].secret_ids
+    model.teardown()
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static"])
+def test_a_service_that_crashes_on_an_expired_credential_soon_gets_another(kind: str) -> None:
+    model = at_rest(["rollback", "rollback"], longest=120.0, kind=kind, crashes=True)
+    model.ill_during_a_rotation("a", 150)
+    assert len(model.running(model.ids["a"])) == 3
+    model.teardown()
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static"])
+def test_three_bad_generations_do_not_let_the_good_one_expire_in_use(kind: str) -> None:
+    model = at_rest(["rollback", "rollback"], longest=200.0, kind=kind)
+    model.rotate("db", "", "")
+    model.leases.passwords = [POISON] * (3 if kind == "dynamic" else 6)  # an end rotates too
+    model.seconds_pass(200)
+    assert model.is_reported_synced("db")
+
+
+def test_a_verdict_outlasts_the_crash_that_follows_it(model: LeasedModel) -> None:
+    def judge(*_: object) -> None:
+        raise AssertionError("broken")
+
+    model.swarm.seen_update = model.verdicts.kept(judge)
+    model.the_plain_one_is_rotated()
+    model.cycle()
+    with pytest.raises(AssertionError, match="broken"):
+        model.killed(after=1, done=True)
+
+
+@pytest.mark.parametrize("command", ["retry", "rollback"])
+def test_a_split_static_pair_names_the_commands_that_join_it(command: str) -> None:
+    model = at_rest(["rollback", "rollback"], kind="static")
+    model.ill_during_a_rotation("a", 10)
+    assert f"`vault-bridge {command} db`" in model.cycle().holds[0].message
+    model.wish("db", command)
+    model.seconds_pass(30)
+    assert not model.pair_is_split()
+
+
+def test_a_service_that_failed_on_a_good_generation_is_not_left_on_a_revoked_one() -> None:
+    model = at_rest(["rollback", "rollback"], crashes=True)
+    model.a_whole_rotation("mq", "", "")
+    model.falls_ill("b")
+    model.rolled_back_by_hand("b")
+    model.seconds_pass(10)
     model.teardown()

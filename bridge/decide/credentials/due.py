@@ -31,14 +31,12 @@ class Due:
         open: Whether the former change is still on its way, so that it waits for that.
         forced_at: When it is made all the same, since the one in use ends soon after.
         why: What makes it due, in words.
-        ends_at: The hard end of the one in use; None where it is not known.
     """
 
     at: float | None
     open: bool
     forced_at: float | None
     why: str
-    ends_at: float | None = None
 
     def has_come(self, now: float) -> bool:
         """Return whether the time is there, whatever it waits for."""
@@ -85,7 +83,7 @@ def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
     if rolled_back(found[0].mirror):
         reasons = []
     at, why = min(reasons, default=(None, its_end))
-    return Due(at, is_open, forced_at, why, newest.hard_end)
+    return Due(at, is_open, forced_at, why)
 
 
 def asks_again(target: Target, newest: SecretVersion, due: Due, vault: VaultView) -> bool:

@@ -10,8 +10,9 @@ alive at once; unless the one in use ends soon.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, asks_again, due_of
@@ -25,23 +26,17 @@ from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import By
 from bridge.model.stored.requests import Do, pause_of, way_to_resume
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
 MOST_TRIES = 3
-"""Generations that may fail one after the other."""
+"""Generations that may fail in a row while services have a credential that lasts."""
 
-SPACING = 1 / 4
-"""Part of the time between ``forced_at`` and a hard end that passes between further tries."""
-
-LAST_TRY = 1 / 16
-"""Part of that time that is left at the last one."""
-
-MOST_DOUBLED = 4
-"""How often the pause between such tries doubles at most."""
+LAST_TRIES = (1, 1 / 2, 1 / 16)
+"""Further tries before an expiry, as the part of the time for forced rollouts that is left."""
 
 MOST_VANISHED = 2
 """Leases that may vanish within ``VANISHED_WITHIN`` and are replaced by themselves."""
@@ -72,8 +67,10 @@ def with_mint(
 def _issued(
     target: Target, found: Sequence[Generation], reason: Reason, why: str, known: Context
 ) -> Target:
-    """Return the target with a new generation, unless Vault is about to rotate its static role."""
+    """Return the target with a new generation, unless its static role cannot be rotated now."""
     create, used = mint(target, found, reason, why, known), usable_of(found)
+    if split := _split_pair(create, found, known.swarm):
+        return replace(target, hold=split)
     standby = standby_of(used[0], known) if used and create.rotate else None
     if standby is None or not standby.imminent:
         return replace(target, create=create)
@@ -85,6 +82,29 @@ def _issued(
     return replace(target, hold=hold)
 
 
+def _split_pair(
+    create: MintGeneration, found: Iterable[Generation], swarm: SwarmView
+) -> Hold | None:
+    """Return the hold of a static pair whose next role is still in use: it has no third one."""
+    if not create.rotate or create.source.is_renewed_by_vault:
+        return None
+    live, name = [g.mirror for g in found if g.live], create.secret
+    taken = [m for m in live if m.leased and m.leased.role == create.role]
+    if not any(mirror.id in swarm.used_ids for mirror in taken):
+        return None
+    message = f"a new generation needs the role {create.role} ({needed_by(taken, swarm)})"
+    stuck = any(mirror.asides.keys() - {""} for mirror in live) and all(
+        mirror.id in swarm.services_by_secret for mirror in live
+    )
+    if stuck:
+        command = "resume" if rolled_back(live[0]) else "retry"
+        message += (
+            f": `vault-bridge {command} {name}` moves all services to the newer generation,"
+            f" `vault-bridge rollback {name}` to the older one"
+        )
+    return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=not stuck)
+
+
 def _answer(
     target: Target, found: Sequence[Generation], known: Context, *, in_turn: bool
 ) -> Answer:
@@ -92,7 +112,7 @@ def _answer(
 
     1. It is paused: nothing is made, and what ends meanwhile is reported.
     2. There is none yet.
-    3. The newest failed, or is a suspect with nothing to go back to: one more try after a pause.
+    3. The newest failed, or a service can use neither it nor another: one more try after a pause.
     4. Services are left with one that is over.
     5. One is due.
     """
@@ -121,9 +141,9 @@ def _after_newest(
     asked = _asked_by(newest.mirror, known.swarm)
     # A suspect is tried alone once its service has gone back, where there is something to go to.
     cornered = is_suspect(newest.mirror) and all(g.mirror.asides for g in live)
-    stopped = failed(newest.mirror) or cornered
+    stopped = failed(newest.mirror) or cornered or _is_stranded(found, known)
     if stopped and not (asked or asks_again(target, newest.mirror, due, known.vault)):  # 3
-        return _after_failure(newest, due, known, alone=_is_alone(newest, live))
+        return _after_failure(found, known, alone=_is_alone(newest, live))
     lost = _lost(found, live)
     if lost or not live or (cornered and asked):  # 4
         return _after_loss(target, lost, newest.mirror, known, asked=asked, in_turn=in_turn)
@@ -151,6 +171,21 @@ def _after_loss(
 def _is_alone(newest: Generation, live: Iterable[Generation]) -> bool:
     """Return whether services have no other credential to go to: a former suspect is none."""
     return all(other is newest or is_suspect(other.mirror) for other in live)
+
+
+def _is_stranded(found: Sequence[Generation], known: Context) -> bool:
+    """Return whether a service failed on the newest generation, and the one it has is ending.
+
+    The newest may be good for all others, so that nothing else would replace it.
+    """
+    marks = found[0].mirror.asides
+    barred = {place for place, mark in marks.items() if mark.by in (By.FAILURE, By.SERVICE)}
+    return any(
+        former.over or (forced_from(former, known.rollout.timeout) or inf) <= known.now
+        for former in found[1:]
+        for service in known.swarm.services_by_secret.get(former.mirror.id, ())
+        if service.id in barred
+    )
 
 
 def _lost(found: Sequence[Generation], live: Sequence[Generation]) -> Generation | None:
@@ -240,62 +275,56 @@ def _waits_for_former(live: Sequence[Generation], known: Context) -> Hold | None
 
 
 def _after_failure(
-    found: Generation, due: Due, known: Context, *, alone: bool
+    found: Sequence[Generation], known: Context, *, alone: bool
 ) -> tuple[Reason, str] | Hold:
     """Return the next try after a failure, or the hold until then.
 
-    1. Services that are well on it are not left to its end, however often others failed.
-    2. After ``MOST_TRIES`` an operator decides; where no other credential is left, tries go on.
-    3. Otherwise the next one follows after a pause.
+    Each try restarts healthy services too, so there is a budget (I11). The earliest time counts:
+
+    1. ``MOST_TRIES`` in a row, with a pause of one timeout and then two.
+    2. ``LAST_TRIES`` before a credential in use expires.
+    3. One for each timeout while a service has no valid credential to return to.
     """
-    newest, rollout, now = found.mirror, known.rollout, known.now
+    newest, timeout, now = found[0].mirror, known.rollout.timeout, known.now
     name, tries = newest.secret, newest.leased.tries if newest.leased else 1
-    forced = forced_from(found, rollout.timeout)
-    if found.live and forced is not None and found.hard_end is not None and forced <= now:
-        return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(found.hard_end)}"
+    forced = forced_from(found[0], timeout)
+    if found[0].live and forced is not None and found[0].hard_end is not None and forced <= now:
+        return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(found[0].hard_end)}"
     marks = [mark for mark in newest.asides.values() if mark.by != By.OPERATOR]
-    if tries >= MOST_TRIES and not (alone or _must_go_on(marks, due, now)):
+    since = max(known.memory.since(newest.id, moment(mark.at), now) for mark in marks)
+    used = [g for g in found if _is_needed(g.mirror, known.swarm)]
+    spent, locked_out = tries >= MOST_TRIES, alone or any(g.over for g in used)
+    until = min(
+        inf if spent else since + timeout * tries,  # 1
+        *(at for at in _last_tries(used, timeout) if at > since or not spent),  # 2
+        since + timeout if locked_out else inf,  # 3
+    )
+    if until <= now:
+        return Reason.NEW_GENERATION, f"{newest.docker_name} failed, and this is try {tries + 1}"
+    if spent and not locked_out:
         message = (
             f"{tries} generations failed one after the other ({marks[0].why}):"
             f" `vault-bridge rotate {name}` tries again"
         )
-        return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message)
-    since = max(known.memory.since(newest.id, moment(mark.at), now) for mark in marks)
-    until = _next_try(since, tries, due, rollout.timeout)
-    if now < until:
-        message = (
-            f"{newest.docker_name} failed ({marks[0].why}); the next generation is made at"
-            f" {timestamp(until)}"
-        )
-        return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
-    return Reason.NEW_GENERATION, f"{newest.docker_name} failed, and this is try {tries + 1}"
+        wake = until if until < inf else None
+        return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message, until=wake)
+    message = (
+        f"{newest.docker_name} failed ({marks[0].why}); the next generation is made at"
+        f" {timestamp(until)}"
+    )
+    return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 
 
-def _next_try(since: float, tries: int, due: Due, timeout: float) -> float:
-    """Return when the pause after a failure ends.
-
-    1. It doubles with each failure.
-    2. It is cut short where the credential in use is about to expire.
-    3. Tries beyond ``MOST_TRIES`` are spread over that time: each rolls the healthy services too.
-    4. One comes just before the end, for a service that has recovered by then.
-    """
-    until = since + timeout * 2.0 ** min(tries - 1, MOST_DOUBLED)  # 1
-    if due.forced_at is None or due.ends_at is None:
-        return until
-    span = due.ends_at - due.forced_at
-    shortest = span * SPACING if tries >= MOST_TRIES else 0.0  # 3
-    until = min(until, max(since + shortest, due.forced_at))  # 2
-    last = due.ends_at - span * LAST_TRY
-    return min(until, last) if since < last else until  # 4
+def _is_needed(mirror: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a service depends on a generation; a new one is of no help to a job."""
+    return any(not service.reruns for service in swarm.services_by_secret.get(mirror.id, ()))
 
 
-def _must_go_on(marks: Iterable[Quarantine], due: Due, now: float) -> bool:
-    """Return whether what is in use ends soon, and services are as ill on that as on what failed.
-
-    Tasks that are well but for a probe that never passes would be locked out.
-    """
-    ends = due.forced_at is not None and due.forced_at <= now
-    return ends and all(mark.by == By.SERVICE for mark in marks)
+def _last_tries(used: Iterable[Generation], timeout: float) -> Iterator[float]:
+    for generation in used:
+        forced, end = forced_from(generation, timeout), generation.hard_end
+        if generation.live and forced is not None and end is not None:
+            yield from (end - (end - forced) * left for left in LAST_TRIES)
 
 
 def _after_vanishing(

@@ -37,6 +37,9 @@ OVERDUE = 15.0
 TRIED_AGAIN = 120.0
 """Seconds after its end in which Vault tries twice more to end a lease where it failed first."""
 
+MOST_SPARE = 2
+"""Credentials of a secret that are kept valid while nothing uses them (I14)."""
+
 GOES_ON = "its credential goes on in another one"
 
 _ENDABLE = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN))
@@ -54,14 +57,24 @@ def may_end(
     alive = [g.mirror for g in found if g.stage == Stage.ALIVE]
     wish = known.swarm.wishes.get(name)
     wish = None if wish and wish.refused else wish
-    forgotten = target is None and wish is not None and wish.do == Do.FORGET
+    forgotten = wish is not None and wish.do == Do.FORGET
     unused = (g.mirror for g in found if g.stage in _ENDABLE and not _used(g.mirror, target, known))
-    return frozenset(
-        mirror.id
-        for mirror in unused
-        if not _is_chosen(mirror, target, wish)
-        and (forgotten or (target and _is_over(mirror, alive, target, known.swarm)))
-    )
+    free = [mirror for mirror in unused if not _is_chosen(mirror, target, wish)]
+    if target is None:
+        return frozenset(mirror.id for mirror in free if forgotten)
+    over = frozenset(m.id for m in free if _is_over(m, alive, target, known.swarm))
+    return over | _surplus([m for m in free if m in alive and m.id not in over], target)
+
+
+def _surplus(spare: Iterable[SecretVersion], target: Target) -> frozenset[str]:
+    """Return the ids of those beyond ``MOST_SPARE``; the target and its best fallback stay.
+
+    A pipeline's credentials are not counted, since the bridge could not replace them.
+    """
+    if not target.secret.leased:
+        return frozenset()
+    ranked = sorted(spare, key=lambda m: (m != target.usable, rolled_back(m), not m.good))
+    return frozenset(mirror.id for mirror in ranked[MOST_SPARE:])
 
 
 def _used(mirror: SecretVersion, target: Target | None, known: Context) -> bool:

@@ -277,13 +277,31 @@ def test_three_that_failed_are_enough() -> None:
     assert minted(plan_for(secrets, "db_v1", **rotate(4))) == (5, Reason.ROTATION_ASKED)
 
 
-def test_services_that_are_ill_anyhow_are_not_left_to_the_end_of_what_they_use() -> None:
-    """A probe that never passes, for instance, would lock out tasks that are well."""
-    views = {"db_v1": old(5900.0)}
-    for by, due in ((By.SERVICE, (5, Reason.NEW_GENERATION)), (By.FAILURE, None)):
-        labels = {TRIES: "3", **aside(by, "id-api", ago=1e5)}
+@pytest.mark.parametrize("by", [By.SERVICE, By.FAILURE])
+@pytest.mark.parametrize("left", [1200.0, 600.0, 75.0])
+def test_three_more_are_tried_before_the_one_in_use_expires(by: By, left: float) -> None:
+    for early, ago, due in ((5, 100, False), (-5, 100, True), (-5, 2, False)):
+        labels = {TRIES: "3", **aside(by, "id-api", ago=ago)}
         secrets = [generation_secret(1), generation_secret(4, good=False, labels=labels)]
-        assert minted(plan_for(secrets, "db_v1", views)) == due
+        plan = plan_for(secrets, "db_v1", {"db_v1": old(LIVES.max_ttl - left - early)})
+        assert minted(plan) == ((5, Reason.NEW_GENERATION) if due else None)
+
+
+@pytest.mark.parametrize("good", [False, True])
+def test_a_service_that_is_locked_out_gets_one_try_for_each_timeout(good: bool) -> None:
+    for ago, due in ((TIMEOUT - 1, False), (TIMEOUT + 1, True)):
+        labels = {TRIES: "9", **aside(By.SERVICE, "id-api", ago=ago)}
+        secrets = [generation_secret(1), generation_secret(10, good=good, labels=labels)]
+        plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
+        assert minted(plan) == ((11, Reason.NEW_GENERATION) if due else None)
+
+
+def test_no_more_than_two_unused_credentials_are_kept() -> None:
+    """I14."""
+    left = [generation_secret(number, labels=aside(By.OPERATOR)) for number in (2, 3, 4)]
+    for on, ending in (("db_v1", {"db_v2"}), ("db_v4", {"db_v2"})):
+        plan = plan_for([generation_secret(1), *left], on)
+        assert {action.docker_name for action in actions_of(plan, TendGeneration)} == ending
 
 
 def test_tries_go_on_where_only_suspects_are_left() -> None:

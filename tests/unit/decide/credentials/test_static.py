@@ -274,3 +274,14 @@ def test_a_password_that_a_renamed_secret_took_over_is_not_rotated_away(retiring
     assert steps(plan) == []
     notes = [(note.docker_name, ENDED in note.put) for note in actions_of(plan, Annotate)]
     assert notes == [("db_v1", True)]
+
+
+def test_a_split_pair_is_held_with_the_commands_that_join_it() -> None:
+    newest = password(2, "b", DAY, good=False)
+    mark = {aside_label("id-api"): Quarantine(By.FAILURE, timestamp(NOW - DAY), "").write()}
+    secrets = password(1, "a", 2 * DAY), replace(newest, labels={**newest.labels, **mark})
+    seen = world({"a": 2 * DAY, "b": DAY}, *secrets)
+    services = service_of("api", "db_v1"), service_of("web", "db_v2")
+    plan = planned(replace(seen, swarm=replace(seen.swarm, services=services)))
+    assert not mints(plan)
+    assert any("`vault-bridge retry db`" in hold.message for hold in plan.holds if not hold.waits)
