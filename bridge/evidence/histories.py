@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TypeVar
 
 from bridge.evidence.both_valid import Window, in_use_after, windows_of
 from bridge.evidence.chain import Record
 from bridge.evidence.reading import moment_of
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import Do
+from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 _TROUBLE = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _MADE = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}
@@ -186,13 +183,13 @@ class History:
 
     def _of(self, version: int, before: int) -> Rotation | None:
         """Return the last rotation of a version before a place; a new path repeats numbers."""
-        places = self._places.get(version, [])
+        places = self._places.get(version, ())
         count = bisect_left(places, before)
         return self.rotations[places[count - 1]] if count else None
 
     def both_valid(self, number: int) -> tuple[Window, ...]:
         """Return when two versions were in use for a rotation, its rollback, and a retry."""
-        return tuple(self._windows.get(self.rotations[number].name, ()))
+        return self._windows.get(self.rotations[number].name, ())
 
     def ended_by(self, number: int, since: float) -> Rotation | None:
         """Return the first rotation that was good after a failure: that one, or a later one."""
@@ -202,40 +199,33 @@ class History:
 
     def back_on(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service was well again after a failure, and on which version."""
-        own = self._arrivals.get(service, [])
+        own = self._arrivals.get(service, ())
         first = bisect_left(own, since, key=lambda arrival: arrival[0])
         return own[first] if first < len(own) else None
 
     # Indexes: a report asks each of the questions above once for each rotation.
 
     @cached_property
-    def _places(self) -> dict[int, list[int]]:
-        return _grouped((r.version, place) for place, r in enumerate(self.rotations))
+    def _places(self) -> dict[int, tuple[int, ...]]:
+        return grouped((r.version, place) for place, r in enumerate(self.rotations))
 
     @cached_property
-    def _windows(self) -> dict[str, list[Window]]:
-        return _grouped((window.rotation, window) for window in self.windows)
+    def _windows(self) -> dict[str, tuple[Window, ...]]:
+        return grouped((window.rotation, window) for window in self.windows)
 
     @cached_property
     def _good(self) -> list[tuple[float, int]]:
         return sorted((r.good, n) for n, r in enumerate(self.rotations) if r.good and r.start)
 
     @cached_property
-    def _arrivals(self) -> dict[str, list[tuple[float, int]]]:
+    def _arrivals(self) -> dict[str, tuple[tuple[float, int], ...]]:
         by_time = sorted(self.arrivals, key=lambda arrival: arrival[0])
-        return _grouped((service, (at, version)) for at, service, version in by_time)
-
-
-def _grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, list[_V]]:
-    groups: dict[_K, list[_V]] = {}
-    for key, value in pairs:
-        groups.setdefault(key, []).append(value)
-    return groups
+        return grouped((service, (at, version)) for at, service, version in by_time)
 
 
 def histories_of(records: Iterable[Record]) -> tuple[History, ...]:
     """Return the rotations in these records, by secret; an empty name is for all secrets."""
-    by_secret = _grouped((record["secret"], record) for record in records if _is_usable(record))
+    by_secret = grouped((record["secret"], record) for record in records if _is_usable(record))
     return tuple(_history(secret, own) for secret, own in sorted(by_secret.items()))
 
 
@@ -246,7 +236,7 @@ def _is_usable(record: Record) -> bool:
     return plain and isinstance(record.get("secret"), str) and moment_of(record) is not None
 
 
-def _history(secret: str, records: list[Record]) -> History:
+def _history(secret: str, records: Sequence[Record]) -> History:
     rotations: dict[str, Rotation] = {}
     commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []

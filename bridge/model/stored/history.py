@@ -5,7 +5,7 @@ What a service is doing now is its ``RolloutStatus``.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from bridge.model.stored.marks import FAILURES, By
@@ -51,6 +51,22 @@ class Setback:
     what: str
     at: str
     why: str
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """An open rollout of one secret.
+
+    Attributes:
+        text: The Docker secrets that the service leaves and gets, as a plan names them.
+        previous_update: When the service's update before it started, by the engine's clock.
+        failed: Whether it is the rollback after a failure; ``text`` is then the move that failed.
+    """
+
+    text: str
+    started: float
+    previous_update: float
+    failed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +124,21 @@ class VersionHistory:
     def changed(self) -> float:
         """When it was last mirrored, found good or quarantined."""
         return max(self.version.created, moment(self.version.good), self.quarantined or 0)
+
+    def move(self, service_id: str, versions: Iterable[SecretVersion]) -> Move:
+        """Describe its open rollout to a service, given all versions of the secret."""
+        record, name = self.version.records[service_id], self.version.docker_name
+        before = dict.fromkeys(str(reference["SecretName"]) for reference in record.before)
+        newer = (v for v in versions if v.order > self.version.order)
+        left = [(v.docker_name, mark) for v in newer if (mark := v.aside_for(service_id))]
+        text, failed = name if record.back else f"add {name}", False
+        if before:
+            text = f"{', '.join(before)} -> {name}"
+        elif record.back and left:  # the latest quarantine is why it rolls back
+            other, mark = max(left, key=lambda each: moment(each[1].at))
+            failed = mark.by != By.OPERATOR
+            text = f"{name} -> {other}" if failed else f"{other} -> {name}"
+        return Move(text, moment(record.at), record.started, failed)
 
     def overlap(self, older: VersionHistory) -> Span | None:
         """Return when it and an older version were both valid; without a lease, both in use.

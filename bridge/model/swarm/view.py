@@ -128,7 +128,7 @@ class SwarmView:
     @cached_property
     def _mirrors_by_name(self) -> Mapping[tuple[str, str], tuple[SecretVersion, ...]]:
         newest_first = sorted(self.mirrors, key=by_order, reverse=True)
-        return _grouped(((m.instance, m.secret), m) for m in newest_first)
+        return grouped(((m.instance, m.secret), m) for m in newest_first)
 
     @cached_property
     def mirror_by_id(self) -> Mapping[str, SecretVersion]:
@@ -170,7 +170,7 @@ class SwarmView:
     @cached_property
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
         """Tasks by the id of their service."""
-        return _grouped((task.service_id, task) for task in self.tasks)
+        return grouped((task.service_id, task) for task in self.tasks)
 
     @cached_property
     def own_task(self) -> Task | None:
@@ -182,12 +182,12 @@ class SwarmView:
     @cached_property
     def services_by_secret(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each Docker secret that their Spec refers to."""
-        return _grouped((held, service) for service in self.services for held in service.secret_ids)
+        return grouped((held, service) for service in self.services for held in service.secret_ids)
 
     @cached_property
     def open_records(self) -> Mapping[str, tuple[SecretVersion, ...]]:
         """Mirrors to which a roll was begun and is not done, by the id of the rolled service."""
-        return _grouped(
+        return grouped(
             (service_id, mirror)
             for mirror in self.mirrors
             for service_id, record in mirror.records.items()
@@ -236,7 +236,7 @@ class SwarmView:
     def tasks_by_secret(self) -> Mapping[str, tuple[Task, ...]]:
         """Unfinished tasks by the id of each Docker secret that they refer to."""
         unfinished = (task for task in self.tasks if task.unfinished)
-        return _grouped((held, task) for task in unfinished for held in task.secret_ids)
+        return grouped((held, task) for task in unfinished for held in task.secret_ids)
 
     @cached_property
     def before_ids(self) -> frozenset[str]:
@@ -301,7 +301,7 @@ class SwarmView:
 
     @cached_property
     def _by_tie(self) -> Mapping[tuple[str, ...], tuple[SecretVersion, ...]]:
-        return _grouped((tie, mirror) for mirror in self.mirrors for tie in mirror.ties)
+        return grouped((tie, mirror) for mirror in self.mirrors for tie in mirror.ties)
 
     def of_static_role(self, source: Source, role: str) -> Iterator[SecretVersion]:
         """Yield all passwords of a static role, of whichever secret and bridge.
@@ -338,7 +338,7 @@ class SwarmView:
         return frozenset(task.id for task in self.tasks if task.lost)
 
 
-def _grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
+def grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
     """Return the values of each key, in their order."""
     found: defaultdict[_K, list[_V]] = defaultdict(list)
     for key, value in pairs:

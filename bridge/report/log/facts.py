@@ -77,9 +77,8 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
             return tuple(_moved(swap, service, mirrors, back=back) for swap in action.swaps)
         case WakeUpdater():
             rolled = view.rolling_to(instance, action.service_id) if view else ()
-            return tuple(_of(m, action.service_name) for m in rolled) or (
-                Fact(service=action.service_name),
-            )
+            facts = tuple(_of(m, action.service_name) for m in rolled)
+            return facts or (Fact(service=action.service_name),)
         case NoteState():
             return (Fact(secret=action.secret),)
 

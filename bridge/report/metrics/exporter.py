@@ -229,9 +229,7 @@ def _exemplar(rotation: str) -> dict[str, str]:
 
 def _exemplar_of(note: Annotate, report: CycleReport) -> dict[str, str] | None:
     mirror = report.world.swarm.mirror_by_id.get(note.secret_id) if report.world else None
-    if mirror is None:
-        return None
-    return _exemplar(mirror.rotation)
+    return _exemplar(mirror.rotation) if mirror else None
 
 
 def _counter(metric: Metric, registry: CollectorRegistry) -> Counter:

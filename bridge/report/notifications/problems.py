@@ -225,7 +225,7 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
     if not isinstance(action, Annotate) or action.transition != Event.GOOD:
         return None
     mirrors = world.swarm.mirrors_of(instance, action.secret)  # the newest first
-    new = next((mirror for mirror in mirrors if mirror.id == action.secret_id), None)
+    new = world.swarm.mirror_by_id.get(action.secret_id)
     former = (m for m in mirrors if new and m.good and m.order < new.order)
     before = next(former, None)
     if new is None or before is None:

@@ -33,11 +33,9 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "message": condition.message,
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
-                "created": None if condition.created is None else timestamp(condition.created),
+                "created": _time(condition.created),
                 "overdue": condition.overdue,
-                "overdue_at": None
-                if condition.overdue_at is None
-                else timestamp(condition.overdue_at),
+                "overdue_at": _time(condition.overdue_at),
                 "changed": _time(condition.changed),
                 "leases": [_lease_json(lease) for lease in condition.leases],
                 "services": [
@@ -62,12 +60,6 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
 
 def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
     """Return the state of a generation, without the id of its lease and without its accessor."""
-    times = {
-        "lease_ends": lease.lease_ends,
-        "custody_ends": lease.custody_ends,
-        "hard_end": lease.hard_end,
-        "next_at": lease.next_at,
-    }
     return {
         "version": lease.version,
         "kind": "static" if lease.static else "lease",
@@ -76,7 +68,10 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
         "next": lease.next,
         "message": lease.because,
         "because": lease.because,
-        **{key: None if at is None else timestamp(at) for key, at in times.items()},
+        "lease_ends": _time(lease.lease_ends),
+        "custody_ends": _time(lease.custody_ends),
+        "hard_end": _time(lease.hard_end),
+        "next_at": _time(lease.next_at),
     }
 
 

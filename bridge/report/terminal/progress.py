@@ -12,11 +12,10 @@ from bridge.decide.services.progress import progress_of
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.report import CycleReport
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
 from bridge.report.terminal.rows import few
 
 
@@ -169,8 +168,7 @@ def _begun(
 
     Records of secrets that are no longer in the configuration stay open, and are ignored.
     """
-    found = swarm.open_records.get(service.id, ())
-    begun = [m for m in found if m.instance == instance and m.secret in secrets]
+    begun = [m for m in swarm.rolling_to(instance, service.id) if m.secret in secrets]
     return [mirror for mirror in begun if mirror.id in service.secret_ids] or begun
 
 
@@ -180,15 +178,17 @@ def _roll(
     targets = frozenset(mirror.id for mirror in begun)
     own = swarm.tasks_by_service.get(service.id, ())
     tasks = progress_of(service, own, targets)
+    moves = [
+        VersionHistory(m).move(service.id, swarm.mirrors_of(m.instance, m.secret)) for m in begun
+    ]
     # What failed before the update that was the latest one then, failed in an earlier roll.
-    since = max(mirror.records[service.id].started for mirror in begun)
+    since = max(move.previous_update for move in moves)
     failed = [task for task in own if task.id in tasks.failed and task.seen >= since]
-    moves = [_move(mirror, service, swarm) for mirror in begun]
     back = any(move.failed for move in moves)
     return Roll(
         service=service.name,
         move=", ".join(move.text for move in moves),
-        began=max(moment(mirror.records[service.id].at) for mirror in begun),
+        began=max(move.started for move in moves),
         new=len(tasks.good),
         old=tasks.stale,
         ending=tasks.others - tasks.stale,
@@ -211,33 +211,6 @@ def _why_given_up(conditions: _OfService) -> ServiceCondition | None:
     """Return the condition that tells why a roll did not succeed: a failure before all others."""
     failed = (c for c in conditions.values() if c.state == State.DEGRADED)
     return next(failed, None) or _most_telling(conditions)
-
-
-@dataclass(frozen=True, slots=True)
-class _Move:
-    """One secret of a roll, in the words of a plan, and whether its new version has failed."""
-
-    text: str
-    failed: bool = False
-
-
-def _move(mirror: SecretVersion, service: Service, swarm: SwarmView) -> _Move:
-    record = mirror.records[service.id]
-    names = dict.fromkeys(str(reference["SecretName"]) for reference in record.before)
-    if names:
-        return _Move(f"{', '.join(names)} -> {mirror.docker_name}")
-    if not record.back:
-        return _Move(f"add {mirror.docker_name}")
-    found = swarm.mirrors_of(mirror.instance, mirror.secret)
-    newer = [
-        (m, mark) for m in found if m.order > mirror.order and (mark := m.aside_for(service.id))
-    ]
-    if not newer:
-        return _Move(mirror.docker_name)
-    left, mark = max(newer, key=lambda each: moment(each[1].at))  # the latest is why it goes back
-    if mark.by == By.OPERATOR:
-        return _Move(f"{left.docker_name} -> {mirror.docker_name}")
-    return _Move(f"{mirror.docker_name} -> {left.docker_name}", failed=True)
 
 
 def _note(condition: ServiceCondition, *, back: bool) -> str:
