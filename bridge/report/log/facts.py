@@ -67,8 +67,8 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
         case TendGeneration() | RemoveSecret():
             return (_about(action, mirrors.get(action.secret_id)),)
         case Annotate():
-            if identity := action.adopts:
-                return (_made(action, instance, identity),)
+            if adopted := action.adopts:
+                return (_made(action, instance, adopted),)
             found = view.service_by_id.get(action.service_id) if view else None
             return (_about(action, mirrors.get(action.secret_id), found.name if found else ""),)
         case RollService():

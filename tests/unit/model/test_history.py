@@ -1,0 +1,94 @@
+"""What reports read in place of labels: a version's history, and the transition of a write."""
+
+import pytest
+
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import Event
+from bridge.model.stored.history import Attempt, Span, VersionHistory
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import BLOCKED, GOOD, ROLL
+from tests.support.builders import NOW, reference, secret_of
+
+START, END = timestamp(NOW - 60), timestamp(NOW)
+
+
+def history(number, labels):
+    return VersionHistory(SecretVersion.read(secret_of(number, labels=labels)))
+
+
+def rollout(service, **fields):
+    fields = {"before": (), "index": 1, "at": START} | fields
+    return {f"{ROLL}{service}": RollRecord(**fields).write()}
+
+
+def quarantine(service, by):
+    return {aside_label(service): Quarantine(by, END, "why").write()}
+
+
+def note(reason, put):
+    return Annotate.on(history(2, {}).version, reason=reason, why="", put=put)
+
+
+def test_a_failure_is_an_attempt_without_its_record_and_an_operators_rollback_is_none():
+    labels = rollout("a", done=END) | quarantine("b", By.FAILURE) | quarantine("c", By.OPERATOR)
+    assert history(2, labels).attempts == {"a": Attempt(START, END, ""), "b": Attempt("", "", END)}
+
+
+def test_only_an_operators_rollback_of_all_services_is_a_withdrawal():
+    assert history(2, quarantine("", By.OPERATOR)).withdrawal.at == END
+    assert history(2, quarantine("", By.FAILURE) | quarantine("a", By.OPERATOR)).withdrawal is None
+
+
+def test_setbacks_are_quarantines_and_then_blocks():
+    block = Blocked(reason=Reason.IMAGE_MISSING, why="", at=END, tries=2)
+    found = history(2, {f"{BLOCKED}a": block.write()} | quarantine("b", By.FAILURE)).setbacks()
+    assert [(each.service_id, each.what) for each in found] == [
+        ("b", "set aside: it failed"),
+        ("a", "is blocked (ImageMissing, tried 2 times)"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("labels", "expected"),
+    [
+        ({}, None),
+        (rollout("a"), Span(NOW - 60, None)),
+        (rollout("a") | rollout("b", at=END) | {GOOD: END}, Span(NOW - 60, NOW)),
+        (rollout("a", at=END) | {GOOD: START}, None),
+    ],
+)
+def test_the_overlap_runs_from_the_first_rollout_until_the_version_is_good(labels, expected):
+    assert history(2, labels).overlap(history(1, {})) == expected
+
+
+@pytest.mark.parametrize(
+    ("record", "by", "expected"),
+    [
+        ({}, By.FAILURE, ("add db_v2", False)),
+        ({"before": (reference("db_v1").write(),)}, By.FAILURE, ("db_v1 -> db_v2", False)),
+        ({"back": True}, By.FAILURE, ("db_v2 -> db_v3", True)),
+        ({"back": True}, By.OPERATOR, ("db_v3 -> db_v2", False)),
+    ],
+)
+def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expected):
+    move = history(2, rollout("a", **record)).move("a", [history(3, quarantine("a", by)).version])
+    assert (move.text, move.failed) == expected
+
+
+@pytest.mark.parametrize(
+    ("reason", "put", "expected"),
+    [
+        (Reason.NEW_VERSION, rollout("a"), (Event.NOTED, "a", 0, [])),
+        (Reason.CONVERGED, rollout("a", done=END), (Event.CONVERGED, "a", 0, [60])),
+        (Reason.CONVERGED, rollout("a", at="damaged", done=END), (Event.CONVERGED, "a", 0, [])),
+        (Reason.CONVERGED, {GOOD: END}, (Event.GOOD, "", 0, [])),
+        (Reason.ADOPTED, {GOOD: END}, (Event.ADOPTED, "", 0, [])),
+        (Reason.ROLL_FAILED, quarantine("", By.FAILURE), (Event.SET_ASIDE, "", 1, [])),
+    ],
+)
+def test_a_write_names_its_transition(reason, put, expected):
+    write = note(reason, put)
+    assert (write.transition, write.service_id, write.quarantines, write.durations) == expected
