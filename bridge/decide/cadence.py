@@ -8,6 +8,7 @@
 
 from __future__ import annotations
 
+from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.plan import Plan
 
 ROLLING_LOOK = 1.0
@@ -29,8 +30,6 @@ leader takes the managers 10 to 20 s."""
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause after trouble."""
-
-_MOST_DOUBLINGS = 10
 
 
 class EventPace:
@@ -57,7 +56,7 @@ class EventPace:
 
 def pause_after_trouble(troubles: int) -> float:
     """Return the seconds before the next attempt, after so many cycles in a row that failed."""
-    return min(2.0 ** min(troubles - 1, _MOST_DOUBLINGS), LONGEST_PAUSE)
+    return backoff_delay(troubles, 1.0, LONGEST_PAUSE)
 
 
 def pause_after_cycle(

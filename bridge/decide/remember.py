@@ -13,6 +13,7 @@ from bridge.decide.services.gates import FORGOTTEN_AFTER
 from bridge.decide.services.progress import on_trial, progress_of, watched
 from bridge.decide.versions.confirmation import second_look_of
 from bridge.decide.versions.target import Target, find_target
+from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import (
     CreateSecret,
@@ -117,7 +118,7 @@ def _met(known: Context) -> Mapping[tuple[str, float], float]:
 
 def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     tries = before.tries + 1 if before else 1
-    pause = min(_PAUSES[outcome.result] * 2.0 ** (tries - 1), LONGEST_BACKOFF)
+    pause = backoff_delay(tries, _PAUSES[outcome.result], LONGEST_BACKOFF)
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
         pause = min(pause, outcome.action.patience)  # a lease does not wait
     unknown = outcome.result == Result.UNKNOWN

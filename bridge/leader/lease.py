@@ -112,6 +112,10 @@ class Lease:
             return self._ttl / 6
         return max(self._ttl / 30, self._sent + self._ttl / 3 - self._clock())
 
+    def is_ours(self) -> bool:
+        """Return whether this bridge holds it now. Sends no request, so any thread may call it."""
+        return self._is_younger_than(self._ttl * 2 / 3)
+
     @property
     def lapsed(self) -> bool:
         """Whether this bridge held it, and its time is over without a renewal."""
@@ -153,7 +157,8 @@ class Lease:
 
     def _is_younger_than(self, seconds: float) -> bool:
         """Return whether the latest answered write was sent less than so many seconds ago."""
-        return self._sent is not None and self._clock() < self._sent + seconds
+        sent = self._sent  # read once, since another thread may ask
+        return sent is not None and self._clock() < sent + seconds
 
     def report(self, seen: Seen) -> None:
         """Write with the lease what cannot be used in Vault; at once if that has changed.

@@ -86,13 +86,13 @@ class Cancellation:
         other._state = self._state
         return other
 
-    def in_place(self) -> Cancellation:
+    def in_place(self, lost: Callable[[], bool] = lambda: False) -> Cancellation:
         """Return one that is cancelled together with this one, for a thread that nobody waits for.
 
         It makes calls in that thread itself and does not abandon them: the thread may hang, and
-        ends with the process.
+        ends with the process. It begins none while ``lost``, called in that thread, is true.
         """
-        other = Cancellation(clock=self._clock)
+        other = Cancellation(lost, self._clock)
         other._state, other._in_place = self._state, True
         return other
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator, Mapping
 from typing import Any, Protocol
 
 from bridge.errors import NotGranted, SwarmUnreachable
+from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.leadership import lease_config_name
 from bridge.model.reporting.events import Event as Told
 from bridge.runtime.logs import logger, where
@@ -76,15 +77,15 @@ class Listener:
             self._over.set()
 
     def _listen(self) -> None:
-        pause = SHORTEST_PAUSE
+        tries = 1
         while not self._over.is_set():
             try:
                 opened = self._hear()
             except Exception as error:  # noqa: BLE001 - without events every change is seen late
                 self._report(error)
                 opened = False
-            pause = SHORTEST_PAUSE if opened else min(pause * 2, LONGEST_PAUSE)
-            self._over.wait(pause)
+            tries = 1 if opened else tries + 1
+            self._over.wait(backoff_delay(tries, SHORTEST_PAUSE, LONGEST_PAUSE))
 
     def _hear(self) -> bool:
         """Ring for the events of one stream until it ends; return whether it was open at all."""

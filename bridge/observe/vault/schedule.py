@@ -14,13 +14,13 @@ from __future__ import annotations
 import heapq
 from collections.abc import Collection, Iterable, Sequence
 
+from bridge.model.backoff import backoff_delay
 from bridge.model.versions.source import Source
 from bridge.sources.folder import Unit
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
 
-_MOST_DOUBLINGS = 10
 _NEVER = float("inf")
 
 
@@ -106,9 +106,8 @@ class VaultSchedule:
         if retry_after:
             self.rest(now + retry_after)
         if not self.away or self._probing:
-            self._troubles = min(self._troubles + 1, _MOST_DOUBLINGS)
-            pause = self._brisk * 2.0**self._troubles
-            pause = min(pause, max(self._brisk, LONGEST_PAUSE))
+            self._troubles += 1
+            pause = backoff_delay(self._troubles, 2 * self._brisk, max(self._brisk, LONGEST_PAUSE))
             self.resumes = now + pause
         # Else it is one of several that were under way when Vault went away.
         self.resumes = max(self.resumes, self._left_alone)

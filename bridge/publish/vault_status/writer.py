@@ -15,6 +15,7 @@ from typing import Any, Generic, TypeVar
 
 from bridge.config import Configuration
 from bridge.errors import LoginRefused, VaultError, VaultUnreachable
+from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -58,7 +59,8 @@ class _Backlog(Generic[_K]):
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._failed: dict[_K, tuple[object, str]] = {}
-        self._pause = self._retry_at = self._quiet_until = 0.0
+        self._failures = 0
+        self._retry_at = self._quiet_until = 0.0
 
     @property
     def error(self) -> str:
@@ -71,7 +73,7 @@ class _Backlog(Generic[_K]):
         if now < self._quiet_until:
             return False
         if not failed:
-            self._pause = 0.0
+            self._failures = 0
         new = {key: None for key in due if key not in failed or failed[key][0] != due[key]}
         for key in new | dict.fromkeys(failed if now >= self._retry_at else ()):
             if self._clock() > now + SLICE:
@@ -87,8 +89,9 @@ class _Backlog(Generic[_K]):
 
     def _back_off(self, error: VaultError) -> bool:
         """Delay the retries; return whether new writes must wait too."""
-        self._pause = min(max(1.0, 2 * self._pause), MAX_BACKOFF)
-        self._retry_at = self._clock() + max(self._pause, getattr(error, "retry_after", 0.0))
+        self._failures += 1
+        pause = backoff_delay(self._failures, 1.0, MAX_BACKOFF)
+        self._retry_at = self._clock() + max(pause, getattr(error, "retry_after", 0.0))
         everywhere = isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere
         self._quiet_until = self._retry_at if everywhere else 0.0
         return everywhere
