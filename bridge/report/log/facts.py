@@ -69,8 +69,7 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
         case Annotate():
             if adopted := action.adopts:
                 return (_made(action, instance, adopted),)
-            found = view.service_by_id.get(action.service_id) if view else None
-            return (_about(action, mirrors.get(action.secret_id), found.name if found else ""),)
+            return (_about(action, mirrors.get(action.secret_id), _name(action.service_id, view)),)
         case RollService():
             back = action.reason == Reason.GOING_BACK
             service = action.service_name
@@ -112,6 +111,11 @@ def _of(mirror: SecretVersion, service: str) -> Fact:
         rotation=mirror.rotation,
         docker_secret=mirror.docker_name,
     )
+
+
+def _name(service_id: str, view: SwarmView | None) -> str:
+    service = view.service_by_id.get(service_id) if view else None
+    return service.name if service else ""
 
 
 def _moved(swap: Swap, service: str, mirrors: Mapping[str, SecretVersion], *, back: bool) -> Fact:
