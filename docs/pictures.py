@@ -21,7 +21,7 @@ from bridge.model.versions.labels import GOOD, ROLL, UNUSED
 from bridge.report.status.plan import print_plan
 from bridge.report.status.table import print_status
 from bridge.report.terminal.live_lines import live_lines
-from bridge.report.terminal.progress import UnderWay, follow
+from bridge.report.terminal.progress import LiveProgress, follow
 from tests.support.page_scenes import DAY, MINUTE, NOW, Scene
 
 COLUMNS = 80
@@ -82,7 +82,7 @@ def _sync(console: Console) -> None:
     _on_former(scene, "db_password", 20, *services)
     scene.roll("db_password", "shop_api", 20, done=3, at=12)
     scene.roll("db_password", "shop_mail", 20, done=0, at=4)
-    seen = follow(UnderWay(), _report(scene), scene.desired.instance)
+    seen = follow(LiveProgress(), _report(scene), scene.desired.instance)
     console.print(live_lines(seen, NOW, COLUMNS, 30))
 
 

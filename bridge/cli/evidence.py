@@ -24,7 +24,7 @@ from bridge.runtime.text_files import read_lines, read_text
 if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.evidence.chain import Check, Line, Record, Verdict
-    from bridge.evidence.reading import Wanted
+    from bridge.evidence.reader import RecordFilter
     from bridge.model.configuration.desired import Tree
     from bridge.model.stored.audit_head import AuditHead
 
@@ -89,7 +89,7 @@ def evidence(
     if input was not understood, or if it has no record.
     """
     from bridge.evidence.chain import verify
-    from bridge.evidence.reading import Wanted
+    from bridge.evidence.reader import RecordFilter
 
     found = _configuration(options, needed=not files)
     named = files or _default(found)
@@ -104,7 +104,7 @@ def evidence(
                 " something",
             )
         verdict = verify(lines, asked.head, partial=partial, check=asked.check)
-    wanted = Wanted(secret, service, since, until)
+    wanted = RecordFilter(secret, service, since, until)
     _must_be_known(wanted, verdict.records, found)
     words = [*asked.words, *_signed(verdict, asked.verifier)]
     if not verdict.records:
@@ -125,7 +125,7 @@ class _Shown:
     """
 
     verdict: Verdict
-    wanted: Wanted
+    wanted: RecordFilter
     words: list[str]
     limits: Mapping[str, float | None]
 
@@ -142,7 +142,7 @@ def _show(
     as_csv: bool,
     as_page: bool,
 ) -> None:
-    from bridge.evidence.audit_page import Report, csv_of, page_of
+    from bridge.evidence.report import Report, csv_of, page_of
 
     verdict = shown.verdict
     if as_page:
@@ -178,7 +178,7 @@ def _show(
 
 def _print_records(records: Sequence[Record]) -> None:
     """Print one line for each record. A table of rich would take a minute for a long log."""
-    from bridge.evidence.audit_page import SHORT, row_of
+    from bridge.evidence.report import SHORT, row_of
 
     rows = [list(SHORT), *([*map(encode.line, row_of(record, SHORT))] for record in records)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -213,7 +213,7 @@ def _lines(files: tuple[str, ...]) -> Iterator[Line]:
     import gzip
     import zlib
 
-    from bridge.evidence.reading import lines_of
+    from bridge.evidence.reader import lines_of
 
     for name in files:
         try:
@@ -229,7 +229,7 @@ def _lines(files: tuple[str, ...]) -> Iterator[Line]:
 
 def _of_one(lines: list[Line], found: Configuration | None) -> list[Line]:
     """Return the lines of one instance: that of the configuration, or the only one."""
-    from bridge.evidence.reading import instances_of, of_instance
+    from bridge.evidence.reader import instances_of, of_instance
 
     there = instances_of(lines)
     if found is not None:
@@ -242,12 +242,14 @@ def _of_one(lines: list[Line], found: Configuration | None) -> list[Line]:
     return lines
 
 
-def _must_be_known(wanted: Wanted, records: Sequence[Record], found: Configuration | None) -> None:
+def _must_be_known(
+    wanted: RecordFilter, records: Sequence[Record], found: Configuration | None
+) -> None:
     """Raise ``NoEvidence`` if a name is neither in the records nor in the configuration.
 
     A misspelt name must not look like a secret that nobody has rotated.
     """
-    from bridge.evidence.reading import services_in
+    from bridge.evidence.reader import services_in
     from bridge.model.text.suggestions import nearest
 
     own = found.desired.secrets if found else ()
@@ -268,7 +270,7 @@ def _must_be_known(wanted: Wanted, records: Sequence[Record], found: Configurati
 
 
 def _limits(
-    found: Configuration | None, wanted: Wanted, records: Sequence[Record]
+    found: Configuration | None, wanted: RecordFilter, records: Sequence[Record]
 ) -> Mapping[str, float | None]:
     """Return ``max_age`` of each requested secret; for a service, of those with records."""
     if found is None:

@@ -16,7 +16,7 @@ from rich.text import Text
 from bridge.encode.console import TextConsole
 from bridge.report.terminal.colours import DONE, HELD
 from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
-from bridge.report.terminal.progress import UnderWay, follow
+from bridge.report.terminal.progress import LiveProgress, follow
 from bridge.report.terminal.rows import print_words
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ class Screen:
 
     def __init__(self, *, live: bool, first: str = "", only: str = "") -> None:
         self.live = live
-        self.seen = UnderWay()
+        self.seen = LiveProgress()
         self.conditions: tuple[Condition, ...] = ()
         self.kinds: dict[str, str] = {}
         self.is_ending: Callable[[], bool] = lambda: False

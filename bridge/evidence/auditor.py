@@ -15,10 +15,10 @@ from math import inf
 from typing import Any, Protocol
 
 from bridge.errors import BridgeError
-from bridge.evidence.acts import Author, Body, acts_of, asked
 from bridge.evidence.append_only import AppendOnly
-from bridge.evidence.by_others import ByOthers
 from bridge.evidence.chain import SIGNED, Record, canonical, hash_of, head_after, linked
+from bridge.evidence.drift import DriftRecorder
+from bridge.evidence.records import Author, Body, acts_of, asked
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
@@ -101,7 +101,7 @@ class Auditor:
         self._signer = signer
         self._log = log
         self._clock = clock
-        self._others = ByOthers(author, clock)
+        self._others = DriftRecorder(author, clock)
         self._file = AppendOnly(settings.file) if settings and settings.file else None
         self._head: AuditHead | None = None
         self._written: AuditHead | None = None

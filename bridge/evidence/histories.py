@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from bridge.evidence.both_valid import Window, in_use_after, windows_of
 from bridge.evidence.chain import Record
-from bridge.evidence.reading import moment_of
+from bridge.evidence.overlap import Window, in_use_after, windows_of
+from bridge.evidence.reader import moment_of
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import grouped

@@ -32,7 +32,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.events import Event, Listener, is_heartbeat
-from bridge.report.log.lifecycle import Lifecycle
+from bridge.report.log.changes import Lifecycle
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import identify, logger
 from bridge.runtime.processes import this_account, this_host

@@ -16,8 +16,8 @@ from bridge.decide.only_planned import as_reviewed, only_planned
 from bridge.decide.remember import remember
 from bridge.decide.resolve import Asked, resolve
 from bridge.errors import SwarmError
-from bridge.evidence.acts import Author
 from bridge.evidence.auditor import Auditor, Unwritten
+from bridge.evidence.records import Author
 from bridge.leader.standby import StandBy
 from bridge.loop.watch import Watch
 from bridge.loop.wiring import Wiring
@@ -32,9 +32,8 @@ from bridge.model.reporting.events import Event
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
-from bridge.report.log.actions import Journal
-from bridge.report.log.changes import News
-from bridge.report.log.lifecycle import Lifecycle
+from bridge.report.log.actions import ActionLog
+from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_host
 from bridge.servers.state_config import write_refusals, write_state
@@ -81,8 +80,8 @@ class Reconciler:
         self._wiring = wiring
         self._clock = clock
         self._log = log
-        self._news = News(log)
-        self._journal = Journal(log, self._desired.instance)
+        self._news = StateLog(log)
+        self._journal = ActionLog(log, self._desired.instance)
         audit = configuration.settings.audit
         self._auditor = Auditor(
             audit,

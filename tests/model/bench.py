@@ -24,7 +24,7 @@ from bridge.model.versions.labels import labels_by_service
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.observe.vault.read import look_at_generation, look_at_vault
-from bridge.report.log.actions import Journal
+from bridge.report.log.actions import ActionLog
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
@@ -151,7 +151,7 @@ class Bench:
             plan = decide(self.desired, world, self.memory, self.clock())
         self.former = world
         self.a_world_is_seen(world)
-        journal = Journal(logs.logger(), "default")
+        journal = ActionLog(logs.logger(), "default")
         journal.follow(world.swarm)
 
         def tell(outcome: Outcome) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from bridge.model.cycle.actions import (
@@ -19,8 +21,11 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
-from bridge.report.log.facts import facts_of
+from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.rotation import rotation_of
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
 _WARNINGS = frozenset(
@@ -39,7 +44,7 @@ _TENDED = {
 }
 
 
-class Journal:
+class ActionLog:
     """Writes the log lines of actions.
 
     Args:
@@ -100,3 +105,111 @@ def event_of(action: Action) -> Event:
             return Event.PRUNED
         case Annotate() | NoteState():
             return action.transition
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Fact:
+    """What an action is about, for one secret and one service.
+
+    Attributes:
+        secret: Name in the configuration; empty if it is about none.
+        service: Name of the service; empty if it is about none, or about all.
+        version: The version that is created, rolled to, kept or removed; None if there is none.
+        former: For a roll: the version that the service leaves; None if it had none.
+        rotation: Name of the rotation. A rollback belongs to the rotation of the version that the
+            service leaves. Empty if there is none.
+        docker_secret: Name of the Docker secret of ``version``.
+    """
+
+    secret: str = ""
+    service: str = ""
+    version: int | None = None
+    former: int | None = None
+    rotation: str = ""
+    docker_secret: str = ""
+
+    @property
+    def fields(self) -> dict[str, object]:
+        """The facts as fields of a log line, without empty ones."""
+        return {key: value for key, value in asdict(self).items() if value not in ("", None)}
+
+
+def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fact, ...]:
+    """Return the facts of an action: one for each secret that it concerns, and at least one.
+
+    Args:
+        view: The swarm as it was when the action was planned; None if it is not known.
+    """
+    mirrors = {} if view is None else view.mirror_by_id
+    match action:
+        case CreateSecret():
+            return (_made(action, instance, action.identity),)
+        case MintGeneration():
+            identity = Identity(action.source, ONE_LIFE, action.version, ONE_LIFE)
+            return (_made(action, instance, identity),)
+        case TendGeneration() | RemoveSecret():
+            return (_about(action, mirrors.get(action.secret_id)),)
+        case Annotate():
+            if adopted := action.adopts:
+                return (_made(action, instance, adopted),)
+            return (_about(action, mirrors.get(action.secret_id), _name(action.service_id, view)),)
+        case RollService():
+            back = action.reason == Reason.GOING_BACK
+            service = action.service_name
+            return tuple(_moved(swap, service, mirrors, back=back) for swap in action.swaps)
+        case WakeUpdater():
+            rolled = view.rolling_to(instance, action.service_id) if view else ()
+            facts = tuple(_of(m, action.service_name) for m in rolled)
+            return facts or (Fact(service=action.service_name),)
+        case NoteState():
+            return (Fact(secret=action.secret),)
+
+
+def _made(
+    action: CreateSecret | MintGeneration | Annotate, instance: str, identity: Identity
+) -> Fact:
+    return Fact(
+        secret=action.secret,
+        version=identity.version,
+        rotation=rotation_of(instance, action.secret, identity),
+        docker_secret=action.docker_name,
+    )
+
+
+def _about(
+    action: TendGeneration | RemoveSecret | Annotate,
+    mirror: SecretVersion | None,
+    service: str = "",
+) -> Fact:
+    if mirror is None:
+        return Fact(secret=action.secret, service=service, docker_secret=action.docker_name)
+    return _of(mirror, service)
+
+
+def _of(mirror: SecretVersion, service: str) -> Fact:
+    return Fact(
+        secret=mirror.secret,
+        service=service,
+        version=mirror.identity.version,
+        rotation=mirror.rotation,
+        docker_secret=mirror.docker_name,
+    )
+
+
+def _name(service_id: str, view: SwarmView | None) -> str:
+    service = view.service_by_id.get(service_id) if view else None
+    return service.name if service else ""
+
+
+def _moved(swap: Swap, service: str, mirrors: Mapping[str, SecretVersion], *, back: bool) -> Fact:
+    to = mirrors.get(swap.to_id)
+    left = max((m for key in swap.replaces if (m := mirrors.get(key))), key=by_order, default=None)
+    of = left if back and left else to
+    return Fact(
+        secret=swap.secret,
+        service=service,
+        version=to.identity.version if to else None,
+        former=left.identity.version if left else None,
+        rotation=of.rotation if of else "",
+        docker_secret=swap.to_name,
+    )

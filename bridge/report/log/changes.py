@@ -1,4 +1,4 @@
-"""Logs the states of secrets and what is held: one line for each change.
+"""Logs the states of secrets, holds, leadership and failing cycles: one line for each change.
 
 A change of many secrets at once, as when Vault becomes unavailable, is one line.
 """
@@ -9,11 +9,13 @@ from collections.abc import Callable, Collection, Iterable
 from itertools import groupby
 from typing import Any, TypeVar
 
+from bridge.errors import SwarmError
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event
+from bridge.runtime.logs import where
 
 MANY = 5
 """Most lines of one kind in a cycle; more become one line, and an outage is always one."""
@@ -35,7 +37,7 @@ rolls: the answer is the news.
 _T = TypeVar("_T")
 
 
-class News:
+class StateLog:
     """Remembers what was logged last.
 
     Args:
@@ -154,3 +156,49 @@ def _fields(condition: Condition) -> dict[str, object]:
     }
     more = {"rotation": condition.rotation, "message": condition.message}
     return fields | {key: value for key, value in more.items() if value}
+
+
+class Lifecycle:
+    """Remembers which problem was logged last.
+
+    Args:
+        log: A structlog logger.
+    """
+
+    def __init__(self, log: Any) -> None:
+        self._log = log
+        self._trouble: type[Exception] | None = None
+
+    def tell_lead(self, leader: str, *, leads: bool) -> None:
+        """Log that this bridge leads now, or that another one with a known host does."""
+        if leads:
+            self._log.info(Event.LEADS)
+        elif leader:
+            self._log.info(Event.STANDS_BY, leader=leader)
+
+    def tell_given_up(self, error: Exception) -> None:
+        """Log that a cycle was abandoned."""
+        self._log.warning(Event.CYCLE_CANCELLED, message=str(error))
+
+    def tell_trouble(self, error: Exception) -> str:
+        """Log why a cycle failed, once for the same kind of problem; return the reason in words.
+
+        The words contain no value.
+        """
+        known = isinstance(error, SwarmError)
+        words = str(error) if known else f"unexpected error: {where(error)}"
+        kind = SwarmError if known else type(error)
+        if self._trouble == kind:
+            return words
+        self._trouble = kind
+        if known:
+            self._log.warning(Event.SWARM_UNREACHABLE, message=words)
+        else:
+            self._log.error(Event.CYCLE_FAILED, error=where(error))
+        return words
+
+    def tell_cycle(self) -> None:
+        """Log that cycles run again, at the first one after a problem."""
+        if self._trouble is not None:
+            self._log.info(Event.CYCLES_RESUMED)
+        self._trouble = None

@@ -15,7 +15,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.stored.leased import Life
-from bridge.report.status.first_expiry import first_end
+from bridge.report.status.table import first_end
 
 SWARM_AWAY = "SwarmUnreachable"
 """The cause if cycles fail because the swarm gives no usable answer."""
@@ -62,7 +62,7 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Trouble:
+class Problem:
     """One problem, for as long as it lasts.
 
     Attributes:
@@ -110,7 +110,7 @@ class Facts:
     instance: str
     leads: bool
     failed: bool
-    troubles: Mapping[Trouble, str]
+    troubles: Mapping[Problem, str]
     happened: tuple[Happening, ...]
     rolling: frozenset[str]
     kinds: Mapping[str, str]
@@ -139,15 +139,15 @@ def _is_rolling(condition: Condition) -> bool:
     return State.ROLLING in states
 
 
-def troubles_of(report: CycleReport, instance: str) -> dict[Trouble, str]:
+def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     """Return the problems at the end of a cycle, with their descriptions.
 
     After a cycle that failed, only that failure is known.
     """
     if report.plan is None or report.world is None:
         place = Place(Topic.HELD, "", "")
-        return {Trouble(place, SWARM_AWAY): report.trouble} if report.trouble else {}
-    found: dict[Trouble, str] = {}
+        return {Problem(place, SWARM_AWAY): report.trouble} if report.trouble else {}
+    found: dict[Problem, str] = {}
     for condition in report.plan.conditions:
         found.update(_of_services(condition))
         found.update(_of_age(condition))
@@ -158,7 +158,7 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Trouble, str]:
     return found
 
 
-def _of_holds(plan: Plan, failed: Collection[Trouble]) -> tuple[tuple[Trouble, str], ...]:
+def _of_holds(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, str], ...]:
     """Return the holds that do not end by themselves; many that are gone at once have one cause."""
     failing = {(trouble.place.secret, trouble.place.service) for trouble in failed}
     holds = [h for h in plan.holds if not (h.waits or _is_told_as_failed(h, failing))]
@@ -167,19 +167,19 @@ def _of_holds(plan: Plan, failed: Collection[Trouble]) -> tuple[tuple[Trouble, s
     return tuple((_held(hold, many=many), hold.message) for hold in (*holds, *forced))
 
 
-def _of_age(condition: Condition) -> Iterator[tuple[Trouble, str]]:
+def _of_age(condition: Condition) -> Iterator[tuple[Problem, str]]:
     if condition.overdue:
         known = condition.message if condition.reason == Reason.OVERDUE else ""
         words = known or "the version in use is older than `max_age`"
-        yield Trouble(Place(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE), words
+        yield Problem(Place(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE), words
 
 
-def _of_services(condition: Condition) -> Iterator[tuple[Trouble, str]]:
+def _of_services(condition: Condition) -> Iterator[tuple[Problem, str]]:
     newest = max(condition.versions, default=0)
     for service in condition.services:
         if service.state == State.DEGRADED:
             place = Place(Topic.FAILED, condition.name, service.name)
-            yield Trouble(place, service.reason, newest), service.message
+            yield Problem(place, service.reason, newest), service.message
 
 
 def _is_told_as_failed(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
@@ -189,13 +189,13 @@ def _is_told_as_failed(hold: Hold, failing: Collection[tuple[str, str]]) -> bool
     return bool(hold.service) and (hold.secret, hold.service) in failing
 
 
-def _held(hold: Hold, *, many: bool) -> Trouble:
+def _held(hold: Hold, *, many: bool) -> Problem:
     event = Topic.LEASE_DANGER if hold.reason in _OF_LEASES else Topic.HELD
     cause = Reason.MANY_MISSING if many and hold.reason in _GONE else hold.reason
-    return Trouble(Place(event, hold.secret, hold.service), cause)
+    return Problem(Place(event, hold.secret, hold.service), cause)
 
 
-def _of_leases(name: str, world: World, instance: str, now: float) -> Iterator[tuple[Trouble, str]]:
+def _of_leases(name: str, world: World, instance: str, now: float) -> Iterator[tuple[Problem, str]]:
     """Yield the leases in use that nobody has renewed in time."""
     for mirror in world.swarm.mirrors_of(instance, name):
         view = world.vault.generations.get(mirror.id)
@@ -205,7 +205,7 @@ def _of_leases(name: str, world: World, instance: str, now: float) -> Iterator[t
         ending = mirror.leased is None or mirror.leased.over
         if not ending and lease.ends - now < lease.granted * IN_DANGER:
             words = f"the lease of v{mirror.identity.version}, which tasks use, expires soon"
-            yield Trouble(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_ENDING), words
+            yield Problem(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_ENDING), words
 
 
 def happenings_of(report: CycleReport, instance: str) -> tuple[Happening, ...]:

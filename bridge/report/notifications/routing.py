@@ -29,7 +29,7 @@ from bridge.report.notifications.problems import (
     Facts,
     Happening,
     Place,
-    Trouble,
+    Problem,
 )
 
 
@@ -51,11 +51,11 @@ class ReceiverState:
     """
 
     began: float | None = None
-    since: Mapping[Trouble, float] = field(default_factory=dict)
-    words: Mapping[Trouble, str] = field(default_factory=dict)
-    old: frozenset[Trouble] = frozenset()
-    told: frozenset[Trouble] = frozenset()
-    presumed: frozenset[Trouble] = frozenset()
+    since: Mapping[Problem, float] = field(default_factory=dict)
+    words: Mapping[Problem, str] = field(default_factory=dict)
+    old: frozenset[Problem] = frozenset()
+    told: frozenset[Problem] = frozenset()
+    presumed: frozenset[Problem] = frozenset()
     over: Mapping[Place, float] = field(default_factory=dict)
     sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
     happened: tuple[Happening, ...] = ()
@@ -70,7 +70,7 @@ def messages_of(
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages for a cycle, and the receiver's new state."""
     former = _not_later(former, facts.at)
-    now: Mapping[Trouble, str] = facts.troubles
+    now: Mapping[Problem, str] = facts.troubles
     moving: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
         # Nothing is known but that cycles fail; all else is as it was.
@@ -101,7 +101,7 @@ def _not_later(state: ReceiverState, at: float) -> ReceiverState:
     )
 
 
-def _concerns(receiver: Receiver, trouble: Trouble) -> bool:
+def _concerns(receiver: Receiver, trouble: Problem) -> bool:
     return receiver.concerns(trouble.place.secret)
 
 
@@ -116,7 +116,7 @@ def _without_repeats(happened: Iterable[Happening]) -> tuple[Happening, ...]:
 
 
 def _seen(
-    receiver: Receiver, former: ReceiverState, now: Mapping[Trouble, str], at: float
+    receiver: Receiver, former: ReceiverState, now: Mapping[Problem, str], at: float
 ) -> ReceiverState:
     ended = {trouble for trouble in former.old - now.keys() if _is_told_at_once(receiver, trouble)}
     presumed = (former.presumed & former.told) | (ended - former.told)
@@ -132,7 +132,7 @@ def _seen(
     )
 
 
-def _is_told_at_once(receiver: Receiver, trouble: Trouble) -> bool:
+def _is_told_at_once(receiver: Receiver, trouble: Problem) -> bool:
     """Return whether a receiver knows of a problem as soon as there is one."""
     event = trouble.place.event
     return event != Topic.HELD and event in receiver.events
@@ -175,14 +175,14 @@ def _tell_troubles(
     return messages, replace(state, told=frozenset(told), sent=sent)
 
 
-def _by_cause(troubles: Iterable[Trouble]) -> dict[_Group, list[Trouble]]:
-    found: dict[_Group, list[Trouble]] = {}
+def _by_cause(troubles: Iterable[Problem]) -> dict[_Group, list[Problem]]:
+    found: dict[_Group, list[Problem]] = {}
     for trouble in sorted(troubles):
         found.setdefault((trouble.place.event, trouble.cause), []).append(trouble)
     return found
 
 
-def _is_due(receiver: Receiver, state: ReceiverState, trouble: Trouble, at: float) -> bool:
+def _is_due(receiver: Receiver, state: ReceiverState, trouble: Problem, at: float) -> bool:
     waits = trouble.place.event == Topic.HELD or trouble in state.old
     return at - state.since[trouble] >= (receiver.held_after if waits else 0.0)
 
@@ -214,7 +214,7 @@ def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
 
 def _recovered(receiver: Receiver, state: ReceiverState, at: float) -> dict[Place, tuple[str, ...]]:
     """Return what to report as well again, with what was wrong."""
-    former: dict[Place, list[Trouble]] = {}
+    former: dict[Place, list[Problem]] = {}
     for trouble in sorted(state.told):
         former.setdefault(trouble.place, []).append(trouble)
     go_on = {(trouble.place.event, trouble.cause) for trouble in state.since}

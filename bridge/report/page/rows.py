@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
+from urllib.parse import quote
 
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCondition
@@ -16,10 +17,9 @@ from bridge.model.stored.leased import Life
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment
+from bridge.model.versions.source import Source
 from bridge.report.http.answers import Known
-from bridge.report.page.rotations import rotations_of
-from bridge.report.page.timeline import timeline_of
-from bridge.report.page.vault_ui import link_to
+from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
     Bar,
     Details,
@@ -259,3 +259,21 @@ def _whole(lease: LeaseCondition, mirror: SecretVersion, scene: Scene) -> float:
         return (lease.lease_ends or 0.0) - made if made else 0.0
     view = scene.world.vault.generations.get(mirror.id)
     return view.lease.granted if view and isinstance(view.lease, Life) else 0.0
+
+
+def link_to(address: str, source: Source) -> str:
+    """Return the page of a path or role; empty if there is no address or no such page.
+
+    The addresses are those of OpenBao and of Vault before 1.15; newer versions redirect them.
+
+    Args:
+        address: ``vault.ui_address``, as in ``https://vault.example.net``; empty for no links.
+    """
+    place, query = source.ui_place
+    if not address or not place:
+        return ""
+    mount, path = quote(source.mount, safe=""), quote(place, safe="/")
+    asked = [query] if query else []
+    asked += [f"namespace={quote(source.namespace, safe='')}"] if source.namespace else []
+    tail = "?" + "&".join(asked) if asked else ""
+    return f"{address.rstrip('/')}/ui/vault/secrets/{mount}/{path}{tail}"

@@ -15,8 +15,8 @@ from bridge.report.http.answers import Known
 from bridge.report.page.times import ago, count, exact, span, until
 from bridge.report.page.view import Banner, Fact, Row, Standing, Tone
 from bridge.report.remedies import remedy
-from bridge.report.status.first_expiry import first_end
 from bridge.report.status.origin import CREDENTIAL_SOON
+from bridge.report.status.table import first_end
 
 
 @dataclass(frozen=True, slots=True)

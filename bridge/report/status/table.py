@@ -15,7 +15,6 @@ from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, Servi
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.report.remedies import remedies_of
-from bridge.report.status.first_expiry import first_end
 from bridge.report.terminal.colours import HELD, OF_STATE
 from bridge.report.terminal.rows import few, print_table, print_words
 
@@ -325,3 +324,23 @@ def _messages(condition: Condition) -> Iterator[_Message]:
             found.setdefault(alike, []).append(service.name)
     for cause, services in found.items():
         yield _Message(condition, tuple(services), *cause)
+
+
+def first_end(conditions: Iterable[Condition], now: float) -> str:
+    """Return a sentence that names the lease in use that ends first; empty if none is known."""
+    ends = (
+        (lease.lease_ends, condition.name)
+        for condition in conditions
+        for lease in condition.leases
+        if lease.lease_ends and not lease.static
+        if condition.running_version in (None, lease.version)
+    )
+    at, name = min(ends, default=(0.0, ""))
+    if not name:
+        return ""
+    when = (
+        f"expires in {largest_unit(at - now)}"
+        if at > now
+        else f"expired {largest_unit(now - at)} ago"
+    )
+    return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."

@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from rich.text import Text
 
 from bridge.report.terminal.colours import DONE, FAILED, ROLLING
-from bridge.report.terminal.progress import Roll, UnderWay
+from bridge.report.terminal.progress import LiveProgress, Roll
 from bridge.report.terminal.rows import counted, few
 
 _NARROWEST, _WIDEST = 8, 40
@@ -22,7 +22,7 @@ _REST = 2
 """Lines that stay free, for the prompt and for what the terminal adds itself."""
 
 
-def live_lines(seen: UnderWay, now: float, width: int, height: int) -> Text:
+def live_lines(seen: LiveProgress, now: float, width: int, height: int) -> Text:
     """Return what is in progress, in no more lines than the terminal has.
 
     Args:
@@ -44,7 +44,7 @@ def live_lines(seen: UnderWay, now: float, width: int, height: int) -> Text:
     return Text("\n").join(lines)
 
 
-def _others(seen: UnderWay) -> Iterator[str]:
+def _others(seen: LiveProgress) -> Iterator[str]:
     """Yield what else to show, the most important first."""
     if seen.trouble:
         yield f"{seen.trouble}; it is tried again"
@@ -54,7 +54,7 @@ def _others(seen: UnderWay) -> Iterator[str]:
         yield f"{counted(len(seen.turns), 'service')} {verb}: {few(seen.turns)}"
 
 
-def name_width(seen: UnderWay, width: int) -> int:
+def name_width(seen: LiveProgress, width: int) -> int:
     """Return the width of the services' names on a terminal of this width."""
     return max(_NARROWEST, min(seen.widest, _WIDEST, width // 3))
 

@@ -56,7 +56,7 @@ class Roll:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class UnderWay:
+class LiveProgress:
     """What is in progress after a cycle, and what has ended since the one before.
 
     Attributes:
@@ -82,7 +82,9 @@ class UnderWay:
     mirrored: frozenset[str] | None = None
 
 
-def follow(before: UnderWay, report: CycleReport, instance: str, only: str = "") -> UnderWay:
+def follow(
+    before: LiveProgress, report: CycleReport, instance: str, only: str = ""
+) -> LiveProgress:
     """Return what is in progress after one more cycle.
 
     Args:
@@ -101,7 +103,7 @@ def follow(before: UnderWay, report: CycleReport, instance: str, only: str = "")
     if not (rolls or turns or waits) and plan.rolling:
         waits = tuple(_endings(conditions))
     mirrored = {m.id: m for c in conditions for m in swarm.mirrors_of(instance, c.name)}
-    return UnderWay(
+    return LiveProgress(
         rolls=rolls,
         turns=turns,
         waits=waits,
@@ -290,7 +292,7 @@ def _endings(conditions: Collection[Condition]) -> Iterator[str]:
                 yield f"{condition.name}: former credential v{lease.version}: {lease.next}"
 
 
-def left_over(seen: UnderWay, why: str, *, planned: bool = False) -> str:
+def left_over(seen: LiveProgress, why: str, *, planned: bool = False) -> str:
     """Return what continues in the swarm after the command has ended, and how to go on.
 
     Args:

@@ -11,11 +11,11 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from bridge.evidence.audit_page import COLUMNS, Report, csv_of, page_of, row_of, who
 from bridge.evidence.chain import Fault, Verdict
 from bridge.evidence.histories import History, histories_of
 from bridge.evidence.public_key import BadPublicKey, checks_with
-from bridge.evidence.reading import Wanted
+from bridge.evidence.reader import RecordFilter
+from bridge.evidence.report import COLUMNS, Report, csv_of, page_of, row_of, who
 from bridge.model.text.times import instant, timestamp
 
 DAY = 86400.0
@@ -236,12 +236,12 @@ def test_a_failure_that_was_rolled_back_ended_with_the_former_version() -> None:
 
 def test_ages_count_from_before_the_period_and_to_its_end() -> None:
     since, until = START + 35 * DAY, START + 60 * DAY
-    page = page_at(RECORDS, 100, {"db": 30 * DAY}, Wanted(since=since, until=until))
+    page = page_at(RECORDS, 100, {"db": 30 * DAY}, RecordFilter(since=since, until=until))
     rows = [line for line in page.splitlines() if line.startswith("| `db@")]
     assert len(rows) == 2  # that of version 2 has a record in the period, too
     assert "42.0 days, **longer than the policy**" in rows[-1]
     assert "in use is 3, created 2026-12-09T00:00:00Z: 22.0 days." in page
-    quiet = page_at(RECORDS, 100, {"db": 30 * DAY}, Wanted(since=START + 80 * DAY))
+    quiet = page_at(RECORDS, 100, {"db": 30 * DAY}, RecordFilter(since=START + 80 * DAY))
     assert "0 rotations. At 2027-02-09T00:00:00Z the oldest version in use is 3" in quiet
     assert "62.0 days, **longer than the policy**" in quiet
 
@@ -300,7 +300,7 @@ def test_a_secret_that_no_service_has_any_more_does_not_get_older() -> None:
     ):
         page = page_at([*WITHDRAWN[:12], GONE, again], 40, limits)
         assert "the oldest version in use is 2, created 2026-11-10" in page
-    before = page_at([*WITHDRAWN[:12], GONE], 40, limits, Wanted(until=START + 25 * DAY))
+    before = page_at([*WITHDRAWN[:12], GONE], 40, limits, RecordFilter(until=START + 25 * DAY))
     assert "At 2026-11-26T00:00:00Z the oldest version in use is 2" in before
 
 
@@ -325,24 +325,24 @@ def test_the_page_of_one_service_has_what_is_known_of_its_rotations() -> None:
         WITHDRAWN[12],
         record("set_aside", 2, 21, service="web", message="web failed"),
     ]
-    page = page_at(records, 40, wanted=Wanted(service="api"))
+    page = page_at(records, 40, wanted=RecordFilter(service="api"))
     (first, second) = (line for line in page.splitlines() if line.startswith("| `db@"))
     assert "| 2026-10-31T00:00:00Z | 2026-11-01T00:00:00Z |" in first
     assert "| the schedule | 2026-11-11T00:00:00Z | 2026-11-14T00:00:00Z | 14.0 days |" in second
     assert "alice@desk by `rollback`: it leaks" in page
     assert "web failed" not in page
     other = record("mirrored", 1, 0, secret="key", rotation="key@1-aaaa")
-    assert "key@1" not in page_at([*records, other], 40, wanted=Wanted(service="api"))
+    assert "key@1" not in page_at([*records, other], 40, wanted=RecordFilter(service="api"))
 
 
-ALL = Wanted()
+ALL = RecordFilter()
 
 
 def page_at(
     records: list[dict[str, Any]],
     day: float,
     limits: dict[str, float | None] | None = None,
-    wanted: Wanted = ALL,
+    wanted: RecordFilter = ALL,
     faults: tuple[Fault, ...] = (),
 ) -> str:
     """Return the page that is made on a day."""

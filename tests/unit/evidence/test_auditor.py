@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from bridge.errors import SwarmUnreachable, VaultUnreachable
-from bridge.evidence.acts import Author
 from bridge.evidence.auditor import Auditor, Unwritten, held_back
 from bridge.evidence.chain import verify
-from bridge.evidence.reading import lines_of
+from bridge.evidence.reader import lines_of
+from bridge.evidence.records import Author
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.actions import CreateSecret, Tend, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result

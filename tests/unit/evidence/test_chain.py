@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.evidence.chain import SIGNED, Line, head_after, linked, verify
-from bridge.evidence.reading import Wanted, lines_of
+from bridge.evidence.reader import RecordFilter, lines_of
 from bridge.model.stored.audit_head import AuditHead
 
 Record = dict[str, Any]
@@ -145,11 +145,16 @@ def test_what_is_asked_for_is_shown() -> None:
     record = {"secret": "db", "service": "api", "at": "2026-11-02T00:00:00Z"}
     day = 86400.0
     at = 1793577600.0
-    assert Wanted().takes(record)
-    assert Wanted("db", "api", at, at + day).takes(record)
-    wrong = (Wanted("x"), Wanted(service="x"), Wanted(since=at + day), Wanted(until=at))
+    assert RecordFilter().takes(record)
+    assert RecordFilter("db", "api", at, at + day).takes(record)
+    wrong = (
+        RecordFilter("x"),
+        RecordFilter(service="x"),
+        RecordFilter(since=at + day),
+        RecordFilter(until=at),
+    )
     assert not any(wanted.takes(record) for wanted in wrong)
-    assert Wanted(service="web").takes({**record, "tasks": [{"service": "web"}]})
+    assert RecordFilter(service="web").takes({**record, "tasks": [{"service": "web"}]})
 
 
 def test_a_head_is_read_back_and_a_damaged_one_is_none() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.acts import Author, acts_of
+from bridge.evidence.records import Author, acts_of
 from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.world import World

@@ -5,8 +5,8 @@ import io
 
 from hypothesis import given
 
-from bridge.evidence.audit_page import csv_of
-from bridge.evidence.reading import Wanted
+from bridge.evidence.reader import RecordFilter
+from bridge.evidence.report import csv_of
 from tests.support.texts import QUICK, TEXT, VISIBLE_TEXT, markdown_texts
 from tests.unit.evidence.test_audit_page import (
     ALICE,
@@ -19,7 +19,7 @@ from tests.unit.evidence.test_audit_page import (
     record,
 )
 from tests.unit.evidence.test_chain import chained
-from tests.unit.evidence.test_reading import jsonl, run
+from tests.unit.evidence.test_reader import jsonl, run
 
 LIMIT = {"db": 35 * DAY}
 
@@ -64,8 +64,8 @@ def test_adoption_is_no_rotation():
 
 def test_adjacent_periods_count_each_rotation_once():
     day = START + 35 * DAY
-    assert "- Rotations: 2 " in page_at(RECORDS, 50, wanted=Wanted(until=day))
-    assert "- Rotations: 1 " in page_at(RECORDS, 50, wanted=Wanted(since=day))
+    assert "- Rotations: 2 " in page_at(RECORDS, 50, wanted=RecordFilter(until=day))
+    assert "- Rotations: 1 " in page_at(RECORDS, 50, wanted=RecordFilter(since=day))
 
 
 def test_a_failed_version_was_valid_only_where_a_service_worked_on_it():

@@ -21,7 +21,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.rotation import rotation_of
-from bridge.report.log.actions import Journal
+from bridge.report.log.actions import ActionLog
 from bridge.runtime import logs
 from tests.support.builders import identity, wanted
 
@@ -59,7 +59,7 @@ def _tend(step: Tend, reason: Reason) -> TendGeneration:
 def _line(outcome: Outcome) -> dict[str, Any]:
     stream = StringIO()
     logs.configure(stream)
-    Journal(logs.logger(), "default").tell(outcome)
+    ActionLog(logs.logger(), "default").tell(outcome)
     line: dict[str, Any] = json.loads(stream.getvalue())
     for own in ("timestamp", "instance", "bridge"):  # the process may have a name by now
         line.pop(own, None)

@@ -11,7 +11,7 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.verdicts import Refusal, Verdict
-from bridge.report.log.changes import MANY, News
+from bridge.report.log.changes import MANY, StateLog
 from tests.support.builders import identity, wanted
 
 
@@ -51,7 +51,7 @@ def _plan(count: int, *, held: bool, reason: Reason = Reason.VAULT_UNREACHABLE) 
 
 def test_each_change_once() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     news.tell(_plan(2, held=False))
     assert log.said() == ["state", "state"]
     news.tell(_plan(2, held=False))
@@ -66,7 +66,7 @@ def test_each_change_once() -> None:
 
 def test_an_outage_is_one_line_and_so_is_its_end() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     for held in (False, True, True, False):
         news.tell(_plan(2, held=held))
     assert log.said() == ["state", "state", "held", "no_longer_held"]
@@ -74,7 +74,7 @@ def test_an_outage_is_one_line_and_so_is_its_end() -> None:
 
 def test_many_changes_of_one_kind_are_one_line() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     for held in (False, True, False):
         news.tell(_plan(MANY + 1, held=held, reason=Reason.PATH_MISSING))
     assert log.said() == ["state", "held", "no_longer_held"]
@@ -82,7 +82,7 @@ def test_many_changes_of_one_kind_are_one_line() -> None:
 
 def test_a_refusal_that_was_logged_is_not_logged_as_a_hold_too() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     news.tell(_plan(1, held=False))
     refused = CreateSecret(
         secret="s0",
@@ -103,7 +103,7 @@ def test_a_refusal_that_was_logged_is_not_logged_as_a_hold_too() -> None:
 
 def test_a_failure_is_one_state_while_the_service_goes_back() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     for state, reason in (
         (State.ROLLING, Reason.ROLLING),
         (State.DEGRADED, Reason.ROLL_FAILED),
@@ -117,12 +117,12 @@ def test_a_failure_is_one_state_while_the_service_goes_back() -> None:
 
 def test_what_is_overdue_is_logged_once() -> None:
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     notices = [Hold(secret=f"s{n}", reason=Reason.OVERDUE, message="old") for n in range(MANY + 1)]
     for some in (notices[:1], notices[:1], notices):
         news.tell(Plan(chains=(), holds=(), conditions=(), notices=tuple(some)))
     assert log.said() == ["overdue"] * (1 + MANY)
-    news = News(log)
+    news = StateLog(log)
     news.tell(Plan(chains=(), holds=(), conditions=(), notices=tuple(notices)))
     ((event, fields),) = log.lines
     assert (event, fields["count"]) == ("overdue", MANY + 1)
@@ -131,7 +131,7 @@ def test_what_is_overdue_is_logged_once() -> None:
 def test_a_secret_that_vault_was_not_asked_for_yet_does_not_roll() -> None:
     """As those of trees when a bridge starts."""
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     plan = _plan(1, held=False)
     looking = replace(plan.conditions[0], state=State.ROLLING, reason=Reason.LOOKING_AGAIN)
     news.tell(replace(plan, conditions=(looking,)))
@@ -143,7 +143,7 @@ def test_a_secret_that_vault_was_not_asked_for_yet_does_not_roll() -> None:
 def test_a_hold_is_not_over_while_it_is_tried_again() -> None:
     """Else each try would be two lines."""
     log = _Log()
-    news = News(log)
+    news = StateLog(log)
     refused = _plan(1, held=True, reason=Reason.VAULT_REFUSED)
     news.tell(refused)
     trying = replace(

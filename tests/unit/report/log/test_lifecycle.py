@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
-from bridge.report.log.lifecycle import Lifecycle
+from bridge.report.log.changes import Lifecycle
 
 
 class _Log:

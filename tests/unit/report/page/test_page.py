@@ -26,10 +26,9 @@ from bridge.report.http.answers import Known
 from bridge.report.page import ALL_DETAILS, page_of
 from bridge.report.page.query import read_query
 from bridge.report.page.render import headers, render, status_page
-from bridge.report.page.rotations import rotations_of
-from bridge.report.page.timeline import WIDTH, timeline_of
+from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
+from bridge.report.page.rows import link_to
 from bridge.report.page.times import ago, span, until
-from bridge.report.page.vault_ui import link_to
 from bridge.report.page.view import Fact, PageView, Query, Rotation, Row, Span, Standing, Tone
 from bridge.report.remedies import read_page, remedy
 from bridge.sources.database.source import DatabaseRole

@@ -14,7 +14,7 @@ from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, ROLL
 from bridge.report.terminal.live_lines import live_lines, roll_line
-from bridge.report.terminal.progress import UnderWay, follow, left_over
+from bridge.report.terminal.progress import LiveProgress, follow, left_over
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -58,7 +58,7 @@ def cycle(
     return CycleReport(at=NOW, took=0.1, leader=leader, world=world, plan=plan)
 
 
-def lines(seen: UnderWay, width: int = 100, height: int = 30) -> list[str]:
+def lines(seen: LiveProgress, width: int = 100, height: int = 30) -> list[str]:
     """Return what a terminal shows of it."""
     return [line.rstrip() for line in live_lines(seen, NOW, width, height).plain.split("\n")]
 
@@ -75,7 +75,7 @@ def rolling(*, leader: str = "") -> CycleReport:
 
 
 def test_a_roll_from_its_begin_to_its_end() -> None:
-    before = follow(UnderWay(), cycle((OLD,), [service_of("api", "db_v1")]), "default")
+    before = follow(LiveProgress(), cycle((OLD,), [service_of("api", "db_v1")]), "default")
     assert (before.rolls, before.ended) == ({}, ())
     now = follow(before, rolling(leader="vm2"), "default")
     assert lines(now) == ["~ api       1/2 new, 1 old, 1 failed  1m10s  db_v1 -> v2"]
@@ -100,12 +100,12 @@ def test_a_retry_does_not_count_what_failed_before_it() -> None:
         for n, ago in ((1, 100), (2, 60))
     ]
     again = secret_of(2, labels={f"{ROLL}id-api": roll.write()})
-    now = follow(UnderWay(), cycle((OLD, again), [api], tasks), "default")
+    now = follow(LiveProgress(), cycle((OLD, again), [api], tasks), "default")
     assert now.rolls["api"].failed == 1
 
 
 def test_a_roll_that_failed_is_one_line_until_the_service_is_back() -> None:
-    now = follow(UnderWay(), rolling(), "default")
+    now = follow(LiveProgress(), rolling(), "default")
     failed = secret_of(2, labels=aside(By.FAILURE))
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
     going_back = cycle((secret_of(1, labels=record(back=True)), failed), [api])
@@ -119,14 +119,14 @@ def test_a_roll_that_failed_is_one_line_until_the_service_is_back() -> None:
     (roll,) = follow(now, cycle((back, failed), [api]), "default").ended
     assert (roll.well, roll.note) == (False, "rolled back")
     # A bridge that was started in between says the same of it.
-    assert lines(follow(UnderWay(), going_back, "default")) == [line]
+    assert lines(follow(LiveProgress(), going_back, "default")) == [line]
 
 
 def test_an_operators_way_back_is_no_failure() -> None:
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
     aside_now = secret_of(2, labels=aside(By.OPERATOR))
     report = cycle((secret_of(1, labels=record(back=True)), aside_now), [api])
-    (line,) = lines(follow(UnderWay(), report, "default"))
+    (line,) = lines(follow(LiveProgress(), report, "default"))
     assert line.startswith("~ api")
     assert line.endswith("db_v2 -> v1")
 
@@ -144,7 +144,7 @@ def test_a_service_that_fails_on_what_an_operator_chose_is_no_success() -> None:
         ),
     )
     api = service_of("api", "db_v1", update=UpdateState.UPDATING)
-    now = follow(UnderWay(), cycle(secrets, [api]), "default")
+    now = follow(LiveProgress(), cycle(secrets, [api]), "default")
     (line,) = lines(now)
     assert line.startswith("x api")
     assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
@@ -157,7 +157,7 @@ def test_what_waits_for_its_turn_is_one_line() -> None:
     names = [f"s{number}" for number in range(9)]
     new = secret_of(2)
     report = cycle((OLD, new), [service_of(name, "db_v1") for name in names])
-    now = follow(UnderWay(), report, "default")
+    now = follow(LiveProgress(), report, "default")
     assert lines(now) == [
         "… 9 services wait for their turn: s0, s1, s2, s3, s4 and 4 more",
     ]
@@ -166,17 +166,17 @@ def test_what_waits_for_its_turn_is_one_line() -> None:
 
 
 def test_what_goes_on_without_us() -> None:
-    words = left_over(follow(UnderWay(), rolling(), "default"), "Interrupted.")
+    words = left_over(follow(LiveProgress(), rolling(), "default"), "Interrupted.")
     assert words.startswith("Interrupted. Swarm completes the update of api;")
     assert words.endswith("`vault-bridge sync` continues.")
-    words = left_over(follow(UnderWay(), rolling(), "default"), "Interrupted.", planned=True)
+    words = left_over(follow(LiveProgress(), rolling(), "default"), "Interrupted.", planned=True)
     assert words.endswith("Make a new plan for the rest: `vault-bridge plan --out FILE`.")
-    words = left_over(follow(UnderWay(), rolling(leader="vm2"), "default"), "Interrupted.")
+    words = left_over(follow(LiveProgress(), rolling(leader="vm2"), "default"), "Interrupted.")
     assert words == "Interrupted. The bridge on vm2 leads and continues: see `vault-bridge status`."
 
 
 def test_a_cycle_that_failed_leaves_what_is_known() -> None:
-    now = follow(UnderWay(), rolling(), "default")
+    now = follow(LiveProgress(), rolling(), "default")
     now = follow(now, CycleReport(at=NOW, took=0.1, trouble="no answer"), "default")
     assert [line[:5] for line in lines(now)] == ["~ api", "… no "]
 
@@ -192,7 +192,9 @@ def test_a_small_terminal_is_never_exceeded() -> None:
         for name in names
     }
     tasks = [task_of(service, "db_v1") for service in services]
-    now = follow(UnderWay(), cycle((OLD, secret_of(2, labels=labels)), services, tasks), "default")
+    now = follow(
+        LiveProgress(), cycle((OLD, secret_of(2, labels=labels)), services, tasks), "default"
+    )
     for width in (20, 40, 80):
         for height in (3, 8, 24):
             shown = lines(now, width, height)
@@ -215,5 +217,5 @@ def test_the_end_of_a_former_credential_is_waited_for_by_name() -> None:
     (condition,) = report.plan.conditions
     well = replace(condition, state=State.SYNCED, services=(), leases=leases)
     plan = replace(report.plan, rolling=True, conditions=(well,))
-    now = follow(UnderWay(), replace(report, plan=plan), "default")
+    now = follow(LiveProgress(), replace(report, plan=plan), "default")
     assert lines(now) == ["… db: former credential v1: it is being revoked"]

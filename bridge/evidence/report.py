@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from bridge.encode import markdown, markdown_code
-from bridge.evidence.both_valid import Window
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
-from bridge.evidence.reading import Wanted
+from bridge.evidence.overlap import Window
+from bridge.evidence.reader import RecordFilter
 from bridge.model.text.times import duration_text, known_moment, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.report.terminal.rows import few
@@ -116,7 +116,7 @@ class Report:
     """
 
     verdict: Verdict
-    wanted: Wanted
+    wanted: RecordFilter
     limits: Mapping[str, float | None]
     made: float
     checked: Sequence[str]

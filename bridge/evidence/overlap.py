@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.evidence.chain import Record
-from bridge.evidence.reading import moment_of
+from bridge.evidence.reader import moment_of
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 

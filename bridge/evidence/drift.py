@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from bridge.evidence.acts import Author, Body, tasks_of
+from bridge.evidence.records import Author, Body, tasks_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -44,7 +44,7 @@ class _Move:
     to: SecretVersion | None
 
 
-class ByOthers:
+class DriftRecorder:
     """Follows what services have, from look to look.
 
     Args:

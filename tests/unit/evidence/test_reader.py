@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 
 from bridge.cli import cli
 from bridge.evidence.append_only import AppendOnly
-from bridge.evidence.audit_page import csv_of
 from bridge.evidence.chain import verify
-from bridge.evidence.reading import lines_of, of_instance
+from bridge.evidence.reader import lines_of, of_instance
+from bridge.evidence.report import csv_of
 from tests.support.texts import QUICK
 from tests.unit.evidence.test_audit_page import RECORDS
 from tests.unit.evidence.test_chain import chained

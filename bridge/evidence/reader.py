@@ -122,7 +122,7 @@ def of_instance(lines: Iterable[Line], instance: str) -> list[Line]:
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class RecordFilter:
     """Which records to show; an empty field selects all.
 
     Attributes:

@@ -32,8 +32,7 @@ from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import KvDocument
 from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import REQUESTED
-from bridge.report.log.actions import event_of
-from bridge.report.log.facts import Fact, facts_of
+from bridge.report.log.actions import Fact, event_of, facts_of
 
 Body = dict[str, Any]
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.acts import Author, acts_of, asked, is_recorded
+from bridge.evidence.records import Author, acts_of, asked, is_recorded
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
