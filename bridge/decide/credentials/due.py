@@ -116,7 +116,7 @@ def _asked_since(mirror: SecretVersion) -> float:
 
 def _only_jobs_have(mirror: SecretVersion, swarm: SwarmView) -> bool:
     users = swarm.services_by_secret.get(mirror.id, ())
-    jobs = (service.reruns and not mirror.open_record(service.id) for service in users)
+    jobs = (service.reruns and not mirror.is_rolling_to(service.id) for service in users)
     return bool(users) and all(jobs) and mirror.id not in swarm.back_ids
 
 
@@ -140,7 +140,7 @@ def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Context)
             return False
         proving = bool(target.secret.services) and not swarm.is_at_rest(newest.id)
         return bool(former) or (proving and not _only_jobs_have(newest, swarm))
-    if newest.asides:  # 2
+    if newest.quarantined:  # 2
         return False
     if newest.identity.source.has_lease:  # 3
         former = [mirror for mirror in former if not swarm.is_lost(mirror.id)]

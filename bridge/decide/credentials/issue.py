@@ -84,7 +84,7 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
 def _is_left(mirror: SecretVersion, known: Context) -> bool:
     """Return whether a generation failed, or is set aside and all services have gone back."""
     unused = mirror.id not in known.swarm.services_by_secret
-    return failed(mirror) or (bool(mirror.asides) and unused)
+    return failed(mirror) or (mirror.quarantined and unused)
 
 
 def _asked(

@@ -19,14 +19,20 @@ from bridge.decide.credentials.due import Due, asks_again, due_of
 from bridge.decide.credentials.issue import VANISHED_WITHIN, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.credentials.standby import standby_of
-from bridge.decide.credentials.usable import failed, is_suspect, rolled_back, usable_of
+from bridge.decide.credentials.usable import (
+    failed,
+    failed_for,
+    failures_of,
+    is_suspect,
+    rolled_back,
+    usable_of,
+)
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
 from bridge.model.stored.requests import Do, pause_of, way_to_resume
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -93,7 +99,7 @@ def _split_pair(
     if not any(mirror.id in swarm.used_ids for mirror in taken):
         return None
     message = f"a new generation needs the role {create.role} ({needed_by(taken, swarm)})"
-    stuck = any(mirror.asides.keys() - {""} for mirror in live) and all(
+    stuck = any(mirror.quarantined_for - {""} for mirror in live) and all(
         mirror.id in swarm.services_by_secret for mirror in live
     )
     if stuck:
@@ -140,14 +146,14 @@ def _after_newest(
     newest = found[0]
     asked = _asked_by(newest.mirror, known.swarm)
     # A suspect is tried alone once its service has gone back, where there is something to go to.
-    cornered = is_suspect(newest.mirror) and all(g.mirror.asides for g in live)
+    cornered = is_suspect(newest.mirror) and all(g.mirror.quarantined for g in live)
     stopped = failed(newest.mirror) or cornered or _is_stranded(found, known)
     if stopped and not (asked or asks_again(target, newest.mirror, due, known.vault)):  # 3
         return _after_failure(found, known, alone=_is_alone(newest, live))
     lost = _lost(found, live)
     if lost or not live or (cornered and asked):  # 4
         return _after_loss(target, lost, newest.mirror, known, asked=asked, in_turn=in_turn)
-    if asked and newest.mirror.asides:
+    if asked and newest.mirror.quarantined:
         # What is set aside somewhere comes to no end by itself.
         due = replace(due, open=False)
     return _by_the_rules(live, due, known, asked=asked)  # 5
@@ -178,8 +184,7 @@ def _is_stranded(found: Sequence[Generation], known: Context) -> bool:
 
     The newest may be good for all others, so that nothing else would replace it.
     """
-    marks = found[0].mirror.asides
-    barred = {place for place, mark in marks.items() if mark.by in (By.FAILURE, By.SERVICE)}
+    barred = failed_for(found[0].mirror)
     return any(
         former.over or (forced_from(former, known.rollout.timeout) or inf) <= known.now
         for former in found[1:]
@@ -198,7 +203,7 @@ def _lost(found: Sequence[Generation], live: Sequence[Generation]) -> Generation
     if newest.over and not (failed(newest.mirror) or rolled_back(newest.mirror)):
         return newest
     gone = next((g for g in found if g.stage == Stage.VANISHED), None)
-    return gone if all(g.mirror.asides for g in live) else None
+    return gone if all(g.mirror.quarantined for g in live) else None
 
 
 def _paused(found: Sequence[Generation], due: Due, known: Context, *, dead: bool) -> Hold | None:
@@ -290,7 +295,7 @@ def _after_failure(
     forced = forced_from(found[0], timeout)
     if found[0].live and forced is not None and found[0].hard_end is not None and forced <= now:
         return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(found[0].hard_end)}"
-    marks = [mark for mark in newest.asides.values() if mark.by != By.OPERATOR]
+    marks = failures_of(newest)
     since = max(known.memory.since(newest.id, moment(mark.at), now) for mark in marks)
     used = [g for g in found if _is_needed(g.mirror, known.swarm)]
     spent, locked_out = tries >= MOST_TRIES, alone or any(g.over for g in used)

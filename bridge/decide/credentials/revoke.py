@@ -126,7 +126,7 @@ def _is_way_back(mirror: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
         return True
     if rolled_back(mirror) and any(rolled_back(other) for other in newer):
         return False
-    return bool(mirror.records or mirror.asides) and not is_suspect(mirror)
+    return (mirror.begun or mirror.quarantined) and not is_suspect(mirror)
 
 
 def _is_settled(mirror: SecretVersion, swarm: SwarmView) -> bool:

@@ -10,7 +10,7 @@ from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp
 
@@ -101,8 +101,17 @@ def failed(mirror: SecretVersion) -> bool:
 
     A good one has not failed: a service that is ill on it is ill by itself.
     """
-    marks = mirror.asides.values()
-    return not mirror.good and any(mark.by in (By.FAILURE, By.SERVICE) for mark in marks)
+    return not mirror.good and bool(failed_for(mirror))
+
+
+def failed_for(mirror: SecretVersion) -> set[str]:
+    """Return the ids of the services that failed on it and get no further try; empty id for all."""
+    return {place for place, mark in mirror.asides.items() if mark.by in (By.FAILURE, By.SERVICE)}
+
+
+def failures_of(mirror: SecretVersion) -> list[Quarantine]:
+    """Return the marks that no operator set."""
+    return [mark for mark in mirror.asides.values() if mark.by != By.OPERATOR]
 
 
 def is_suspect(mirror: SecretVersion) -> bool:
