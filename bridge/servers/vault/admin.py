@@ -18,7 +18,7 @@ from bridge.model.configuration.settings import CertLogin, TokenFile, VaultSetti
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.http import Answer, Http, Json, RateLimit
+from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class Admin:
         """Return what is at an API path; None if there is nothing."""
         try:
             answer = self._http.get(quote(path), self._token)
-        except Answer as error:
+        except HttpError as error:
             if _is_absent(error, path):
                 return None
             raise _refused(error, path, "read") from None
@@ -64,7 +64,7 @@ class Admin:
         """Write; return the answer's ``data``."""
         try:
             answer = self._http.post(quote(path), self._token, dict(fields), write=True)
-        except Answer as error:
+        except HttpError as error:
             raise _refused(error, path, "update") from None
         data: Any = answer.get("data") if isinstance(answer, dict) else None
         return data if isinstance(data, dict) else {}
@@ -89,14 +89,14 @@ class Admin:
         self.write(place, {"secret_id_accessor": made.accessor})
 
 
-def _is_absent(error: Answer, path: str) -> bool:
-    if error.status == requests.codes.not_found:
+def _is_absent(error: HttpError, path: str) -> bool:
+    if error.not_found:
         return "namespace not found" not in error.text
     # Of an auth method that is not enabled: ``400 No auth engine at approle/``.
     return path.startswith("sys/auth/") and error.status == requests.codes.bad_request
 
 
-def _refused(error: Answer, path: str, capability: str) -> VaultRefused:
+def _refused(error: HttpError, path: str, capability: str) -> VaultRefused:
     if error.forbidden:
         return VaultRefused(
             Reason.PERMISSION_DENIED,

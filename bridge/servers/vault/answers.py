@@ -7,9 +7,9 @@ the database is down, and a load balancer answers 403 or 404 for reasons of its 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from http import HTTPStatus
 from typing import Any
+from urllib.parse import unquote
 
 import requests
 
@@ -20,6 +20,10 @@ MOST_PATIENCE = 60.0
 
 Json = dict[str, Any]
 
+_SENSITIVE = ("lease_id", "accessor", "role_id", "secret_id", "jwt", "token")
+_WORD = 12
+"""A shorter value is hidden only in quotes: it may also be a word of Vault's message."""
+
 _QUOTED = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
 """The part of a statement that a database quotes if it does not understand it, often to its end."""
 
@@ -29,38 +33,41 @@ def without_statement(text: str) -> str:
     return _QUOTED.sub(r"\1...", text)
 
 
-class Answer(Exception):
+class HttpError(Exception):
     """An answer that is not a success. Callers of ``Http`` only see Vault's own verdicts.
 
     Args:
-        hidden: Lease ids and accessors of the request, which Vault may quote.
+        sent: Body of the request; Vault may quote its credentials, lease id or accessor.
 
     Attributes:
+        place: The API path.
         errors: Vault's own messages.
+        forbidden: Whether it was denied, because of a dead token or of a missing policy.
         text: Status and messages on one line, safe to print.
         body: None if the answer is not Vault's.
         retry_after: Seconds that the server asks to wait; 0 if it does not.
         location: Target of a redirect.
     """
 
-    def __init__(self, answer: requests.Response, body: Any, hidden: Iterable[str] = ()) -> None:
+    def __init__(self, answer: requests.Response, body: Any, sent: Json | None = None) -> None:
         super().__init__(str(answer.status_code))
         self.status = answer.status_code
+        self.place = unquote(answer.url.partition("/v1/")[2])
+        self.forbidden = self.status == HTTPStatus.FORBIDDEN
+        self.not_found = self.status == HTTPStatus.NOT_FOUND
+        if self.not_found and answer.request.method == "PATCH" and not answer.content:
+            body = {"errors": []}  # KV's answer for a missing path
         self.body: Json | None = body if _is_vaults(body) else None
         self.errors: tuple[str, ...] = tuple((self.body or {}).get("errors") or ())
         words = "; ".join(without_statement(" ".join(error.split())) for error in self.errors)
-        for handle in hidden:
-            words = words.replace(handle, "...")
+        for key, value in (sent or {}).items():
+            if key in _SENSITIVE and value:
+                words = words.replace(f'"{value}"' if len(value) < _WORD else value, "...")
         self.text = f"{self.status} {words}".strip()
         wait = answer.headers.get("Retry-After", "")
         self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
         self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
         self.wants_tls = b"an HTTP request to an HTTPS server" in answer.content
-
-    @property
-    def forbidden(self) -> bool:
-        """Whether Vault denied the request, because of a dead token or of a missing policy."""
-        return self.status == HTTPStatus.FORBIDDEN
 
     @property
     def passes(self) -> bool:
@@ -88,7 +95,7 @@ def _is_vaults(body: Any) -> bool:
     return texts and body.keys() <= {"errors", "data", "warnings"}
 
 
-def outage(answer: Answer, address: str, *, database: bool) -> VaultUnreachable | None:
+def outage(answer: HttpError, address: str, *, database: bool) -> VaultUnreachable | None:
     """Return the error for an answer that is no verdict on the request; else None.
 
     Args:
@@ -121,7 +128,8 @@ def outage(answer: Answer, address: str, *, database: bool) -> VaultUnreachable 
 
 def _host(location: str) -> str:
     """Return the host of a redirect, without path and query, which may contain anything."""
-    return "/".join(location.split("/")[:3]) if "//" in location else "another path"
+    found = re.match(r"(\w*:?//)(?:[^/?#]*@)?([^/?#]*)", location)
+    return "".join(found.groups()) if found else "another path"
 
 
 def _database_is_away(text: str) -> bool:

@@ -14,7 +14,7 @@ from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.folders import Folders
-from bridge.servers.vault.http import Answer, Http, Json, RateLimit
+from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 from bridge.servers.vault.kv import Kv
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.lists import Lists
@@ -176,7 +176,7 @@ class Vault:
         """
         try:
             return data_of(self._session.read(quote(place), patient=patient))
-        except Answer as error:
+        except HttpError as error:
             raise refusal(error, source, place, "read") from None
 
     def write(self, source: Source, place: str, body: Json) -> Json:
@@ -186,23 +186,22 @@ class Vault:
         """
         try:
             answer = self._session.write(quote(place), body)
-        except Answer as error:
+        except HttpError as error:
             raise refusal(error, source, place, "update") from None
         return data_of(answer) if isinstance(answer, dict) and answer.get("data") else {}
 
     def own_token(self) -> Json:
         """Return Vault's data about the bridge's token; empty if it may not look itself up."""
         try:
-            return data_of(self._session.read_once("auth/token/lookup-self"))
-        except (Answer, NotVault):
+            return data_of(self._session.once.tokens.lookup_self())
+        except (HttpError, NotVault):
             return {}
 
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:
         """Return the capabilities of the bridge's token for API paths."""
         try:
-            body = {"paths": paths}
-            answer = self._http.post("sys/capabilities-self", self._session.token(), body)
-        except Answer as error:
+            answer = self._http.api(self._session.token()).capabilities.get_capabilities(paths)
+        except HttpError as error:
             raise VaultRefused(
                 Reason.PERMISSION_DENIED if error.forbidden else Reason.VAULT_REFUSED,
                 f"Vault does not report the capabilities of the bridge's token ({error.text})",

@@ -8,7 +8,7 @@ from typing import assert_never
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.servers.vault.http import FORCED_TOKEN, Answer, Http, Json
+from bridge.servers.vault.http import FORCED_TOKEN, Http, HttpError, Json
 
 Files = tuple[bytes, ...]
 """The contents of a method's files, which identify a credential."""
@@ -148,19 +148,19 @@ class Credential:
             if self._http.replaces_tokens():
                 raise LoginRefused(f"the secret id cannot be unwrapped: {FORCED_TOKEN}")
             try:
-                data = self._http.post("sys/wrapping/unwrap", text, {})["data"]
+                data = self._http.api(text).wrapping.unwrap()["data"]
                 self._unwrapped = content, str(data["secret_id"])
-            except Answer as error:
+            except HttpError as error:
                 raise _not_unwrapped(auth, error) from None
             except (KeyError, TypeError):
                 raise VaultUnreachable("the unwrapped answer is not understood") from None
 
     def _check_wrapping(self, auth: AppRole, token: str) -> None:
         """Verify that it wraps a secret id of the configured mount, before it is used up."""
-        try:
+        try:  # hvac has no method for it
             data = self._http.post("sys/wrapping/lookup", "", {"token": token})["data"]
             path = str(data["creation_path"])
-        except Answer as error:
+        except HttpError as error:
             raise _not_unwrapped(auth, error) from None
         except (KeyError, TypeError):
             raise VaultUnreachable("Vault's answer is not understood") from None
@@ -171,7 +171,7 @@ class Credential:
             )
 
 
-def _not_unwrapped(auth: AppRole, error: Answer) -> LoginRefused:
+def _not_unwrapped(auth: AppRole, error: HttpError) -> LoginRefused:
     if "wrapping token is not valid" not in error.text:
         return LoginRefused(f"Vault does not unwrap {auth.secret_id_file} ({error.text})")
     return LoginRefused(

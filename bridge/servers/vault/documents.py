@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from http import HTTPStatus
 from math import inf
+from typing import Any
 from urllib.parse import quote
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.text.times import instant, moment
-from bridge.servers.vault.http import Answer, Json
+from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
 from bridge.sources.kv.source import KvPath
 
@@ -43,45 +43,45 @@ class Documents:
     def __init__(self, session: Session, mount: str) -> None:
         self._session = session
         self._mount = mount
+        self._kv = session.once.kv
 
     def read(self, path: str) -> Stored:
         """Return the current version."""
-        with self._request("data", path, "read") as place:
-            found = self._find(place)
+        with self._request("data", path, "read"):
+            found = self._find(self._kv.read_secret_version, path, raise_on_deleted_version=True)
             return _stored(found["metadata"], found["data"]) if found else Stored()
 
     def metadata(self, path: str) -> Json:
         """Return the metadata; empty if the path does not exist."""
-        with self._request("metadata", path, "read") as place:
-            return self._find(place)
+        with self._request("metadata", path, "read"):
+            return self._find(self._kv.read_secret_metadata, path)
 
     def names(self, folder: str) -> list[str]:
         """List a folder, given with its final slash. Names of subfolders end in a slash."""
-        with self._request("metadata", folder, "list") as place:
-            return [str(name) for name in self._find(f"{place}?list=true").get("keys", ())]
+        with self._request("metadata", folder, "list"):
+            return [str(name) for name in self._find(self._kv.list_secrets, folder).get("keys", ())]
 
     def write(self, path: str, data: Json, cas: int | None = None) -> Stored:
         """Write a version; with ``cas`` only if that is still the current one."""
-        body = {"data": data, "options": {} if cas is None else {"cas": cas}}
-        with self._request("data", path, "update" if cas else "create") as place:
-            # Repeating it is safe, so it gets the short timeout of a read.
-            return _stored(data_of(self._session.ask(place, body)))
+        kv = self._session.reads.kv  # repeating it is safe, so it gets the short timeout of a read
+        with self._request("data", path, "update" if cas else "create"):
+            return _stored(data_of(kv.create_or_update_secret(path, data, cas, self._mount)))
 
     def delete(self, path: str) -> None:
         """Delete a path with all its versions."""
-        with self._request("metadata", path, "delete") as place:
-            self._session.delete(place)
+        with self._request("metadata", path, "delete"):
+            self._session.writes.kv.delete_metadata_and_all_versions(path, self._mount)
 
     def annotate(self, path: str, key: str, text: str) -> None:
         """Set one key of the custom metadata, which makes no new version."""
-        with self._request("metadata", path, "patch") as place:
+        with self._request("metadata", path, "patch") as place:  # hvac would replace all keys
             self._session.patch(place, {"custom_metadata": {key: text}})
 
-    def _find(self, place: str) -> Json:
+    def _find(self, read: Callable[..., Any], path: str, **options: bool) -> Json:
         try:
-            return data_of(self._session.read_once(place))
-        except Answer as error:
-            if error.status != HTTPStatus.NOT_FOUND or error.body is None or error.errors:
+            return data_of(read(path, mount_point=self._mount, **options))
+        except HttpError as error:
+            if not error.not_found or error.body is None or error.errors:
                 raise
             return error.body.get("data") or {}  # a deleted version comes with its metadata
 
@@ -90,7 +90,7 @@ class Documents:
         place = f"{self._mount}/{part}/{path}"
         try:
             yield quote(place)
-        except Answer as error:
+        except HttpError as error:
             if "check-and-set parameter did not match" in error.text:
                 raise WrittenMeanwhile(f"somebody else has written {place}") from None
             source, denied = KvPath("", self._mount, path), "permission denied"
@@ -106,7 +106,7 @@ def mount_of(session: Session, path: str) -> tuple[str, str]:
     """
     try:
         found = data_of(session.read(f"sys/internal/ui/mounts/{quote(path)}"))
-    except (Answer, LoginRefused, NotVault):  # gateways often block sys/internal
+    except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
         return "", ""
     kind = str(found.get("type"))
     version = (found.get("options") or {}).get("version", "1") if kind == "kv" else ""

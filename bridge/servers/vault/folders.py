@@ -10,11 +10,9 @@ from hashlib import blake2b
 from typing import Any
 from urllib.parse import quote
 
-import requests
-
 from bridge.errors import NOT_UNDERSTOOD
 from bridge.model.vault.view import Document
-from bridge.servers.vault.http import Answer
+from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import Session
 from bridge.sources.folder import Apart, Folder, Page, Unit
 
@@ -66,7 +64,7 @@ class Folders:
             try:
                 content = self._session.read_bytes(place, patient=patient)
                 pages[place] = page = _page(content, left, read, unit.pages.get(place))
-            except Answer as error:
+            except HttpError as error:
                 why = _meaning(error)
                 if why:
                     return why
@@ -138,7 +136,7 @@ def _page(content: bytes, names: Sequence[str], read: Read, before: Page | None)
     return Page(digest, documents, last, len(keys))
 
 
-def _meaning(error: Answer) -> Apart | None:
+def _meaning(error: HttpError) -> Apart | None:
     """Return the meaning of an error answer; None if nothing is listed.
 
     1. The policy has no ``list`` for the folder.
@@ -149,7 +147,7 @@ def _meaning(error: Answer) -> Apart | None:
     """
     if error.forbidden:
         return Apart.NOT_GRANTED  # 1
-    if error.status != requests.codes.not_found:
+    if not error.not_found:
         return Apart.NOT_OFFERED  # 2
     if error.body is None or error.errors:
         return Apart.NO_ANSWER  # 4

@@ -21,18 +21,22 @@ from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
 from typing import Any, cast
+from urllib.parse import urlencode
 
 import requests
-from hvac.adapters import RawAdapter
+from hvac.adapters import JSONAdapter, RawAdapter
+from hvac.api import auth_methods, secrets_engines, system_backend
 
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, Ending
-from bridge.servers.vault.answers import Answer, Json, outage, without_statement
+from bridge.servers.vault.answers import HttpError, Json, outage, without_statement
 from bridge.servers.vault.transport import base_url, connection_error, open_session
 
-__all__ = ["Answer", "Http", "Json", "RateLimit", "without_statement"]
+__all__ = ["Answer", "Api", "Http", "HttpError", "Json", "RateLimit", "without_statement"]
+
+Answer = HttpError  # its name in earlier releases
 
 TIMEOUT = (3.0, 10.0)
 """Seconds to connect and to wait for the answer to a read."""
@@ -49,8 +53,6 @@ INDEX_LIFE = 30.0
 
 CATCH_UP = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Pauses in seconds while a standby catches up."""
-
-LOOKUP_SELF = "auth/token/lookup-self"
 
 FORCED_TOKEN = (
     "the proxy or agent replaces every token with its own; set"  # noqa: S105 - a message
@@ -95,11 +97,41 @@ class RateLimit:
         return slot - now
 
 
+class Api(JSONAdapter):
+    """hvac's API, without ``hvac.Client``, which takes a token and CAs from the environment.
+
+    Args:
+        send: Takes method, API path and body; returns the parsed answer.
+    """
+
+    put = JSONAdapter.post  # the same to Vault, and a gateway need not allow both
+
+    def __init__(self, send: Callable[[str, str, Json | None], Any]) -> None:
+        super().__init__()
+        self._send = send
+        self.approle = auth_methods.AppRole(self)
+        self.jwt = auth_methods.JWT(self)
+        self.tokens = auth_methods.Token(self)
+        self.kv = secrets_engines.KvV2(self)
+        self.transit = secrets_engines.Transit(self)
+        self.leases = system_backend.Lease(self)
+        self.wrapping = system_backend.Wrapping(self)
+        self.capabilities = system_backend.Capabilities(self)
+
+    def request(self, method: str, url: str, *_: Any, **options: Any) -> Any:
+        """Pass a request of hvac's to ``send``."""
+        if method == "list":  # gateways refuse this method
+            method, url = "get", f"{url}?list=true"
+        elif options.get("params"):
+            url += f"?{urlencode(options['params'])}"
+        return self._send(method, url.removeprefix("/v1/"), options.get("json"))
+
+
 class Http:
     """Sends requests to one Vault, below ``max_rps``.
 
-    Every method raises ``VaultUnreachable`` if no usable answer comes, ``Answer`` for a refusal by
-    Vault itself, and ``Cancelled`` if no time is left. Only one thread at a time may use it.
+    Every method raises ``VaultUnreachable`` if no usable answer comes, ``HttpError`` for Vault's
+    own refusal, and ``Cancelled`` if no time is left. Only one thread at a time may use it.
 
     Args:
         limit: Spaces its requests, and those of other connections to the same Vault.
@@ -111,7 +143,7 @@ class Http:
     def __init__(self, settings: VaultSettings, limit: RateLimit) -> None:
         self._settings = settings
         self._limit = limit
-        self._client: _Adapter | None = None
+        self._client: RawAdapter | None = None
         self._used = 0.0
         self.cancellation = Cancellation()
 
@@ -121,33 +153,21 @@ class Http:
             self._client.close()
             self._client = None
 
-    def get(self, place: str, token: str, *, write: bool = False) -> Any:
-        """Send a GET request.
+    def api(self, token: str = "") -> Api:
+        """Return hvac's API for a token."""
+        return Api(partial(self.request, token=token))
 
-        Args:
-            write: Whether Vault creates something for it, such as credentials.
-        """
-        return self._send("get", place, token, write=write)
+    def get(self, place: str, token: str, *, write: bool = False) -> Any:
+        """Send a GET request."""
+        return self.request("get", place, token=token, write=write)
 
     def get_bytes(self, place: str, token: str) -> bytes:
         """Send a GET request, and return the unparsed answer, which may be long."""
-        return cast("bytes", self._send("get", place, token, parse=False))
+        return cast("bytes", self.request("get", place, token=token, parse=False))
 
     def post(self, place: str, token: str, body: Json, *, write: bool = False) -> Any:
-        """Send a POST request.
-
-        Args:
-            write: Whether it changes something that others see, so that its answer is waited for.
-        """
-        return self._send("post", place, token, write=write, json=body)
-
-    def patch(self, place: str, token: str, body: Json) -> Any:
-        """Send a JSON merge patch, in which null removes a key."""
-        return self._send("patch", place, token, write=True, json=body)
-
-    def delete(self, place: str, token: str) -> Any:
-        """Send a DELETE request."""
-        return self._send("delete", place, token, write=True)
+        """Send a POST request."""
+        return self.request("post", place, body, token=token, write=write)
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
@@ -156,7 +176,7 @@ class Http:
         body = _json(answer)
         if isinstance(body, dict) and ("sealed" in body or "initialized" in body):
             return body
-        error = outage(Answer(answer, body), self._settings.address, database=False)
+        error = outage(HttpError(answer, body), self._settings.address, database=False)
         raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
 
     @property
@@ -169,29 +189,32 @@ class Http:
         if not self.proxied:
             return False
         try:
-            self.get(LOOKUP_SELF, "vault-bridge-probe")
-        except Answer:
+            self.api("vault-bridge-probe").tokens.lookup_self()
+        except HttpError:
             return False
         return True
 
-    def _send(
+    def request(
         self,
         method: str,
         place: str,
-        token: str,
-        *,
-        write: bool = False,
         json: Json | None = None,
+        *,
+        token: str,
+        write: bool = False,
         parse: bool = True,
     ) -> Any:
+        """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
         headers = self._headers(place, token)
+        if method == "patch":
+            headers["Content-Type"] = "application/merge-patch+json"
         pauses = iter(CATCH_UP if "X-Vault-Index" in headers else ())
         while True:
             answer = self._exchange(method, f"v1/{place}", headers, json, write=write)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 VAULT.add(Ending.DONE)
                 return self._success(answer, place, write=write, parse=parse)
-            refused = _refusal(answer, json or {})
+            refused = HttpError(answer, _json(answer), json)
             VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
             if not (refused.behind and (pause := next(pauses, 0.0))):
                 raise self._failure(refused, place, write=write)
@@ -236,7 +259,7 @@ class Http:
                 if self._exchange("post", f"{program}/v1/cache-clear", {}, entry).ok:
                     return
 
-    def _failure(self, refused: Answer, place: str, *, write: bool) -> Exception:
+    def _failure(self, refused: HttpError, place: str, *, write: bool) -> Exception:
         database = write and bool(_DATABASE.fullmatch(place))
         error = outage(refused, self._settings.address, database=database)
         if error is None:
@@ -260,8 +283,10 @@ class Http:
         if pause > 0:
             self.cancellation.sleep(pause)
         timeout = (TIMEOUT[0], self._settings.write_timeout) if write else TIMEOUT
+        headers["X-Vault-Bridge-Nonce"] = os.urandom(12).hex()  # 1
         try:
-            send = partial(self._connection().send, method, path, headers, json, timeout)
+            adapter = self._connection()
+            send = partial(adapter.request, method, path, headers, json=json, timeout=timeout)
             return self.cancellation.run(send, write=write)
         except Cancelled:
             VAULT.add(Ending.GIVEN_UP)
@@ -275,13 +300,15 @@ class Http:
                 failure.hint = f"{_PROXY_RETRIES}. Otherwise: {failure.hint}"
             raise failure from None
 
-    def _connection(self) -> _Adapter:
+    def _connection(self) -> RawAdapter:
         now = self._limit.clock()
         if now >= self._used + LONGEST_IDLE:
             self.close()
         self._used = now
         if self._client is None:
-            self._client = _Adapter(base_url(self._settings), session=open_session(self._settings))
+            # hvac's exceptions lose the status and the headers, and quote the answer.
+            url, session = base_url(self._settings), open_session(self._settings)
+            self._client = RawAdapter(url, session=session, ignore_exceptions=True)
         return self._client
 
 
@@ -290,45 +317,3 @@ def _json(answer: requests.Response) -> Any:
         return answer.json() if answer.content else None
     except ValueError:
         return None
-
-
-def _refusal(answer: requests.Response, sent: Json) -> Answer:
-    hidden = [str(sent[key]) for key in ("lease_id", "accessor") if sent.get(key)]
-    patched = answer.request.method == "PATCH" and answer.status_code == HTTPStatus.NOT_FOUND
-    # KV answers the patch of a missing path without a body.
-    return Answer(
-        answer, {"errors": []} if patched and not answer.content else _json(answer), hidden
-    )
-
-
-class _Adapter(RawAdapter):
-    """Prepares once what all requests have alike, which halves the cost of a read."""
-
-    _alike: requests.PreparedRequest | None = None
-
-    def send(
-        self,
-        method: str,
-        path: str,
-        headers: dict[str, str],
-        body: Json | None,
-        timeout: tuple[float, float],
-    ) -> requests.Response:
-        """Send a request, and return its answer whatever the status."""
-        if self._alike is None:
-            first = requests.Request("GET", self.base_uri, {"X-Vault-Request": "true"})
-            self._alike = self.session.prepare_request(first)
-        request = self._alike.copy()
-        request.method = method.upper()
-        request.url = f"{request.url}{path}"
-        request.headers.update(headers)
-        request.headers["X-Vault-Bridge-Nonce"] = os.urandom(12).hex()  # 1
-        if request.method == "PATCH":
-            request.headers["Content-Type"] = "application/merge-patch+json"
-        if body is not None:
-            request.prepare_body(None, None, body)
-        if self.session.cookies:
-            request.prepare_cookies(self.session.cookies)
-        return self.session.send(
-            request, timeout=timeout, allow_redirects=False, proxies=self.session.proxies
-        )

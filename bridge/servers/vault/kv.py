@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from urllib.parse import quote
-
-import requests
 
 from bridge import encode
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.reasons import Reason
-from bridge.servers.vault.http import Answer, Json
+from bridge.model.versions.source import Source
+from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing
-from bridge.sources.kv.source import KvPath
 
 
 class Kv:
@@ -27,7 +24,7 @@ class Kv:
     def __init__(self, session: Session) -> None:
         self._session = session
 
-    def metadata(self, path: KvPath, *, patient: bool = True) -> Json:
+    def metadata(self, path: Source, *, patient: bool = True) -> Json:
         """Read the metadata document of a KV v2 path: its versions, no values.
 
         Args:
@@ -36,23 +33,23 @@ class Kv:
         Raises ``VaultRefused`` with the reasons ``PathMissing``, ``PermissionDenied``, ``NotKvV2``,
         ``MountMissing``, ``NamespaceMissing`` and ``VaultRefused``.
         """
-        place = f"{quote(path.mount)}/metadata/{quote(path.path)}"
+        api = self._session.reads if patient else self._session.once
         try:
-            answer = self._session.read(place, patient=patient)
-        except Answer as error:
+            answer = api.kv.read_secret_metadata(path.place, path.mount)
+        except HttpError as error:
             raise self._refusal(error, path, "metadata") from None
         return data_of(answer)
 
-    def read_version(self, path: KvPath, version: int) -> Json:
+    def read_version(self, path: Source, version: int) -> Json:
         """Read one version: ``data`` with its fields, and ``metadata`` with its ``created_time``.
 
         Raises ``VaultRefused`` as ``metadata`` does, and with ``VersionDeleted`` if it is gone.
         """
-        place = f"{quote(path.mount)}/data/{quote(path.path)}?version={version}"
+        read = self._session.reads.kv.read_secret_version
         try:
-            answer = self._session.read(place)
-        except Answer as error:
-            if error.status == requests.codes.not_found and (error.body or {}).get("data"):
+            answer = read(path.place, version, path.mount, raise_on_deleted_version=True)
+        except HttpError as error:
+            if error.not_found and (error.body or {}).get("data"):
                 raise VaultRefused(
                     Reason.VERSION_DELETED, f"version {version} of {path} cannot be read any more"
                 ) from None
@@ -62,7 +59,7 @@ class Kv:
             raise VaultRefused(Reason.VERSION_DELETED, f"version {version} of {path} has no data")
         return data
 
-    def subkeys(self, path: KvPath, version: int) -> Json | None:
+    def subkeys(self, path: Source, version: int) -> Json | None:
         """Read the names of a version's fields, with null instead of each value.
 
         Returns:
@@ -70,10 +67,10 @@ class Kv:
 
         Raises ``VaultRefused`` with the reason ``PermissionDenied``.
         """
-        place = f"{quote(path.mount)}/subkeys/{quote(path.path)}?version={version}&depth=2"
-        try:
+        place = f"{quote(path.mount)}/subkeys/{quote(path.place)}?version={version}&depth=2"
+        try:  # hvac has no method for it
             found = data_of(self._session.read(place)).get("subkeys")
-        except Answer as error:
+        except HttpError as error:
             if error.forbidden:
                 raise VaultRefused(
                     Reason.PERMISSION_DENIED,
@@ -84,31 +81,31 @@ class Kv:
 
     # --- answers ---------------------------------------------------------------------------------
 
-    def _refusal(self, error: Answer, path: KvPath, part: str) -> VaultError:
+    def _refusal(self, error: HttpError, path: Source, part: str) -> VaultError:
         """Return the error for an answer that is not a success.
 
         Args:
             part: Part of the API that was asked: ``metadata`` or ``data``.
         """
-        if error.status == requests.codes.forbidden:
-            grant = f'grant `read` on "{path.mount}/{part}/{path.path}"'
+        if error.forbidden:
+            grant = f'grant `read` on "{path.mount}/{part}/{path.place}"'
             return VaultRefused(
                 Reason.PERMISSION_DENIED,
                 f"the bridge's token may not read {path}",
                 hint="; or ".join(filter(None, (self._meant(path), grant))),
             )
-        if error.status == requests.codes.not_found:
+        if error.not_found:
             return missing(error, path) or self._nothing_at(path)
         return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {path}")
 
-    def _nothing_at(self, path: KvPath) -> VaultError:
+    def _nothing_at(self, path: Source) -> VaultError:
         return self.unversioned(path) or VaultRefused(
             Reason.PATH_MISSING,
             f"there is nothing at {path} in Vault",
             hint=self._meant(path) or "write a version, or correct `path`",
         )
 
-    def unversioned(self, path: KvPath) -> VaultRefused | None:
+    def unversioned(self, path: Source) -> VaultRefused | None:
         """Return the error for an engine that is not KV version 2."""
         mount = self._mount(path)
         engine = mount.get("type")
@@ -124,15 +121,14 @@ class Kv:
             hint=f"run `vault kv enable-versioning {encode.shell(f'{path.mount}/')}`",
         )
 
-    def _meant(self, path: KvPath) -> str:
+    def _meant(self, path: Source) -> str:
         """Return in words an existing path that was probably intended; empty if there is none."""
-        for shorter in _without_api(path):
-            place = f"{quote(shorter.mount)}/metadata/{quote(shorter.path)}"
+        for mount, shorter in _without_api(path):
             try:
-                self._session.read_once(place)
-            except (Answer, VaultError):
+                self._session.once.kv.read_secret_metadata(shorter, mount)
+            except (HttpError, VaultError):
                 continue
-            keys = {"mount": (path.mount, shorter.mount), "path": (path.path, shorter.path)}
+            keys = {"mount": (path.mount, mount), "path": (path.place, shorter)}
             write = (f"`{key}: {new}`" for key, (old, new) in keys.items() if new != old)
             return (
                 f"write {' and '.join(write)}, which is there: a path has neither its mount in it"
@@ -140,25 +136,24 @@ class Kv:
             )
         return ""
 
-    def _mount(self, path: KvPath) -> Json:
+    def _mount(self, path: Source) -> Json:
         """Return Vault's description of the mount; empty if it gives none."""
-        place = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.path)}"
+        place = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.place)}"
         try:
             return data_of(self._session.http.get(place, self._session.token()))
-        except (Answer, VaultError):
+        except (HttpError, VaultError):
             return {}
 
 
 _API = ("data", "metadata")
 
 
-def _without_api(path: KvPath) -> Iterator[KvPath]:
-    """Return the paths that remain without parts of Vault's API or the name of the mount."""
+def _without_api(path: Source) -> Iterator[tuple[str, str]]:
+    """Yield mount and path without parts of Vault's API or the name of the mount."""
     base, _, last = path.mount.rpartition("/")
     for mount in (base if last in _API else "", path.mount):
-        rest = path.path.removeprefix("v1/").removeprefix(f"{mount}/")
+        rest = path.place.removeprefix("v1/").removeprefix(f"{mount}/")
         first, _, below = rest.partition("/")
         for found in (below if first in _API else "", rest):
-            meant = replace(path, mount=mount, path=found)
-            if mount and found and meant != path:
-                yield meant
+            if mount and found and (mount, found) != (path.mount, path.place):
+                yield mount, found

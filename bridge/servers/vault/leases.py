@@ -9,20 +9,16 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import NoReturn
 from urllib.parse import quote
-
-import requests
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import RoleDocument
 from bridge.model.versions.source import Source
-from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, Answer, Json
+from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, HttpError, Json
 from bridge.servers.vault.roles import VAULTS_OWN_MAX, Roles
-from bridge.servers.vault.session import Session, data_of, missing, remedy
-from bridge.sources.database.source import DatabaseRole
+from bridge.servers.vault.session import Session, data_of, missing, remedy, updating
 
 __all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
 
@@ -84,7 +80,7 @@ class Leases:
 
     # --- roles -----------------------------------------------------------------------------------
 
-    def role(self, role: DatabaseRole, *, patient: bool = True) -> RoleDocument:
+    def role(self, role: Source, *, patient: bool = True) -> RoleDocument:
         """Read the lease durations of a dynamic role; by default they are the mount's, or Vault's.
 
         Raises ``VaultRefused`` with ``RoleMissing``, ``PermissionDenied`` and ``MountMissing``.
@@ -137,33 +133,28 @@ class Leases:
         custody = self._custody
         if custody is None:
             return self._session.aside(self._session.login.another)
-        place = f"auth/token/create/{quote(custody.token_role)}"
-        body = {
-            "ttl": f"{custody.provisional_ttl:.0f}s",
-            "meta": meta,
-            "display_name": "vault-bridge",
-        }
         try:
-            answer = self._session.write(place, body)["auth"]
-        except Answer as error:
+            answer = self._session.writes.tokens.create(
+                role_name=quote(custody.token_role),
+                ttl=f"{custody.provisional_ttl:.0f}s",
+                meta=meta,
+                display_name="vault-bridge",
+            )
+        except HttpError as error:
             raise VaultRefused(
                 Reason.CUSTODY_REFUSED,
                 f"Vault makes no custody token for {role} with the token role"
                 f" {custody.token_role} ({error.text})",
                 hint=_custody_hint(error),
             ) from None
-        except (KeyError, TypeError):
-            raise VaultUnreachable("Vault's answer is not understood") from None
-        if not isinstance(answer, dict):
-            raise VaultUnreachable("Vault's answer is not understood")
-        return answer
+        return data_of(answer, "auth")
 
     def _issued(self, role: Source, token: str, accessor: str) -> Issued:
-        place = quote(f"{role.mount}/{role.place}")
+        place = quote(f"{role.mount}/{role.place}")  # of any engine, so no method of hvac's fits
         try:
             answer = self._session.http.get(place, token, write=True)
             lease, fields = str(answer["lease_id"]), answer["data"]
-        except Answer as error:
+        except HttpError as error:
             raise _not_issued(error, role) from None
         except (KeyError, TypeError):
             raise VaultUnreachable("Vault's answer is not understood") from None
@@ -184,11 +175,10 @@ class Leases:
         Raises ``VaultRefused`` with ``PermissionDenied``.
         """
         assert self._custody  # noqa: S101 - asked about only where it is configured
-        place = f"auth/token/roles/{quote(self._custody.token_role)}"
         try:
-            return data_of(self._session.read(place))
-        except Answer as error:
-            if error.status == requests.codes.not_found and not error.errors:
+            return data_of(self._session.reads.tokens.read_role(quote(self._custody.token_role)))
+        except HttpError as error:
+            if error.not_found and not error.errors:
                 return None
             if error.forbidden:
                 raise VaultRefused(
@@ -196,34 +186,40 @@ class Leases:
                     f"the bridge's token may not read the token role {self._custody.token_role}",
                 ) from None
             raise VaultRefused(
-                Reason.VAULT_REFUSED, f"Vault answered {error.text} at {place}"
+                Reason.VAULT_REFUSED, f"Vault answered {error.text} at {error.place}"
             ) from None
 
     # --- leases ----------------------------------------------------------------------------------
 
     def lease(self, lease: str) -> Json | None:
         """Look up a lease; None if Vault does not know it, or not any more."""
-        return self._look("sys/leases/lookup", {"lease_id": lease}, "invalid lease")
+        with updating(ignore="invalid lease"):
+            return data_of(self._session.reads.leases.read_lease(lease))
+        return None
 
     def renew(self, lease: str) -> None:
         """Renew a lease for as long as its role permits."""
-        self._say("sys/leases/renew", {"lease_id": lease})
+        with updating():
+            self._session.writes.leases.renew_lease(lease)
 
     def shorten(self, lease: str, seconds: float) -> None:
         """Shorten a lease to these seconds. Vault then ends it, even if the bridge is gone."""
-        self._say("sys/leases/renew", {"lease_id": lease, "increment": max(1, int(seconds))})
+        with updating():
+            self._session.writes.leases.renew_lease(lease, max(1, int(seconds)))
 
     def revoke(self, lease: str) -> None:
         """End a lease; Vault retries if its database does not answer."""
-        self._say("sys/leases/revoke", {"lease_id": lease, "sync": False})
+        with updating():  # hvac has no `sync`, and would wait for the database
+            self._session.write("sys/leases/revoke", {"lease_id": lease, "sync": False})
 
     # --- custody ---------------------------------------------------------------------------------
 
     def token(self, accessor: str) -> Json | None:
         """Look up a custody token; None if Vault does not know it, or not any more."""
-        place, body = "auth/token/lookup-accessor", {"accessor": accessor}
+        found = None
         # "bad token" is a 403, for a token that has expired and is still being revoked.
-        found = self._look(place, body, "invalid accessor|bad token")
+        with updating(ignore="invalid accessor|bad token"):
+            found = data_of(self._session.reads.tokens.lookup_accessor(accessor))
         if found and accessor in self._session.login.provisional:
             found.pop("last_renewal", None)  # a proxy's renewal does not make it permanent
         return found
@@ -237,42 +233,17 @@ class Leases:
 
     def renew_token(self, accessor: str) -> None:
         """Renew a custody token for as long as Vault permits."""
-        body = {"accessor": accessor, "increment": LONGEST}
-        self._say("auth/token/renew-accessor", body)
+        with updating():
+            self._session.writes.tokens.renew_accessor(accessor, LONGEST)
         self._session.login.provisional.discard(accessor)
 
     def revoke_token(self, accessor: str) -> None:
         """End a custody token, and with it any lease that belongs to it."""
-        self._say("auth/token/revoke-accessor", {"accessor": accessor})
-
-    # --- requests --------------------------------------------------------------------------------
-
-    def _look(self, place: str, body: Json, unknown: str) -> Json | None:
-        try:
-            return data_of(self._session.ask(place, body))
-        except Answer as error:
-            if re.search(unknown, error.text):
-                return None
-            self._refuse(place, error)
-
-    def _say(self, place: str, body: Json) -> None:
-        try:
-            self._session.write(place, body)
-        except Answer as error:
-            self._refuse(place, error)
-
-    def _refuse(self, place: str, error: Answer) -> NoReturn:
-        if error.forbidden:
-            raise VaultRefused(
-                Reason.PERMISSION_DENIED,
-                f"the bridge's token may not use {place}",
-                hint=f'grant `update` on "{place}"',
-            ) from None
-        message = f"Vault answered {error.text} at {place}"
-        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error)) from None
+        with updating():
+            self._session.writes.tokens.revoke_accessor(accessor)
 
 
-def _not_issued(error: Answer, role: Source) -> VaultError:
+def _not_issued(error: HttpError, role: Source) -> VaultError:
     reason, message = Reason.VAULT_REFUSED, f"Vault answered {error.text} for {role}"
     hint = remedy(error)
     if error.forbidden:
@@ -288,7 +259,7 @@ def _not_issued(error: Answer, role: Source) -> VaultError:
 _OUR_LOGIN = "on the role that the bridge logs in with; `vault-bridge policy` prints it"
 
 
-def _custody_hint(error: Answer) -> str:
+def _custody_hint(error: HttpError) -> str:
     """Return what to do if Vault creates no custody token; the phrases are Vault's."""
     if "batch token" in error.text:
         return f"set `token_type=service` {_OUR_LOGIN}"

@@ -14,15 +14,16 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import Any
 from urllib.parse import quote
 
 import requests
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, Auth, CertLogin, TokenFile
+from bridge.model.configuration.settings import AppRole, Auth, CertLogin, JwtLogin, TokenFile
 from bridge.model.text.times import instant
 from bridge.servers.vault.credential import Credential, Files, Method, text_of
-from bridge.servers.vault.http import LOOKUP_SELF, Answer, Http, Json
+from bridge.servers.vault.http import Http, HttpError, Json
 
 LOCKOUT = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
@@ -171,10 +172,11 @@ class Login:
             thread.join(REVOKE_WAIT)
 
     def _revoke(self, token: str) -> None:
-        with self._lock, suppress(Answer, VaultError, KeyError, TypeError):
+        api = self._http.api(token).tokens
+        with self._lock, suppress(HttpError, VaultError, KeyError, TypeError):
             # A proxy may put its auto-auth token in place of ours, and others depend on that one.
-            if not self._http.proxied or self._http.get(LOOKUP_SELF, token)["data"]["id"] == token:
-                self._http.post("auth/token/revoke-self", token, {})
+            if not self._http.proxied or api.lookup_self()["data"]["id"] == token:
+                api.revoke_self()
 
     def is_due(self) -> bool:
         """Return whether ``keep`` has something to do.
@@ -240,8 +242,8 @@ class Login:
         """Return whether the token may look itself up. Raises ``VaultUnreachable``."""
         with self._lock:
             try:
-                self._http.get(LOOKUP_SELF, self.token())
-            except Answer as answer:
+                self._http.api(self.token()).tokens.lookup_self()
+            except HttpError as answer:
                 return not answer.forbidden
             return True
 
@@ -278,14 +280,13 @@ class Login:
         token = self.token()
         if not isinstance(self._auth, AppRole) or not self.role:
             return None
-        place = f"auth/{quote(self._auth.mount)}/role/{quote(self.role)}/secret-id/lookup"
+        api = self._http.api(token).approle
         try:
             with self._lock:
-                body = {"secret_id": self._credential.secret_id}
-                answer = self._http.post(place, token, body)
+                answer = api.read_secret_id(self.role, self._credential.secret_id, self._auth.mount)
             end = str(answer["data"]["expiration_time"])
             return None if end == _NEVER else instant(end) / 1e9
-        except (Answer, NotVault, KeyError, TypeError, ValueError):
+        except (HttpError, NotVault, KeyError, TypeError, ValueError):
             return None
 
     def another(self) -> Json:
@@ -317,12 +318,12 @@ class Login:
         """Renew the token. No failure is final: a policy may be repaired, a standby catch up."""
         replaceable = not isinstance(self._auth, TokenFile)
         try:
-            answer = self._http.post("auth/token/renew-self", token.text, {})
+            answer = self._http.api(token.text).tokens.renew_self()
             if answer.get("wrap_info"):
-                granted = float(self._http.get(LOOKUP_SELF, token.text)["data"]["ttl"]) + 1
+                granted = float(self._http.api(token.text).tokens.lookup_self()["data"]["ttl"]) + 1
             else:
                 granted = float(answer["auth"]["lease_duration"])
-        except (Answer, VaultUnreachable, *NOT_UNDERSTOOD):
+        except (HttpError, VaultUnreachable, *NOT_UNDERSTOOD):
             left = token.sent + token.ttl - now
             self._next_try = now + (max(left / 3, 0.5) if left > 0 else RETRY)
             if replaceable:
@@ -361,7 +362,7 @@ class Login:
                 renewed.
         """
         try:
-            data = self._http.get(LOOKUP_SELF, text)["data"]
+            data = self._http.api(text).tokens.lookup_self()["data"]
             ttl = float(data["ttl"])
             return _Token(
                 text=text,
@@ -370,7 +371,7 @@ class Login:
                 renewable=bool(data.get("renewable")) and ttl > 0,
                 whole=ttl,
             )
-        except (Answer, NotVault, KeyError, TypeError, ValueError):
+        except (HttpError, NotVault, KeyError, TypeError, ValueError):
             return _Token(text=text, sent=sent, unknown=True)
 
     def _asked_for(self, auth: Method, files: Files, sent: float) -> _Token:
@@ -397,8 +398,8 @@ class Login:
         except LoginRefused as error:
             raise self._deny(files, error) from None
         try:
-            answer = self._http.post(login_place(auth), "", body)["auth"]
-        except Answer as error:
+            answer = self._send_login(auth, body)["auth"]
+        except HttpError as error:
             raise self._refusal(auth, files, error) from None
         except (KeyError, TypeError):
             answer = None
@@ -409,10 +410,18 @@ class Login:
             raise self._deny(files, LoginRefused(message, hint="exempt the bridge's role"))
         return answer
 
-    def _refusal(self, auth: Method, files: Files, error: Answer) -> VaultError:
+    def _send_login(self, auth: Method, body: Json) -> Any:
+        if isinstance(auth, AppRole):
+            return self._http.api().approle.login(**body, mount_point=auth.mount, use_token=False)
+        if isinstance(auth, JwtLogin):
+            return self._http.api().jwt.jwt_login(**body, path=auth.mount, use_token=False)
+        # hvac's certificate login wants to load the PEM files, which our TLS context has already.
+        return self._http.post(login_place(auth), "", body)
+
+    def _refusal(self, auth: Method, files: Files, error: HttpError) -> VaultError:
         place = f"auth/{auth.mount}"
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
-            hint = "is anything mounted there?" if error.status == requests.codes.not_found else ""
+            hint = "is anything mounted there?" if error.not_found else ""
             return VaultUnreachable(f"the login at {place} failed ({error.text})", hint=hint)
         hint = f"check {' and '.join(self._credential.names)}"
         if error.forbidden:  # also the answer for a method that is not enabled

@@ -8,9 +8,9 @@ from urllib.parse import quote
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import RoleDocument
-from bridge.servers.vault.http import Answer, Json
+from bridge.model.versions.source import Source
+from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
-from bridge.sources.database.source import DatabaseRole
 
 VAULTS_OWN_MAX = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
@@ -23,23 +23,23 @@ class Roles:
         self._session = session
         self._mounts: dict[str, RoleDocument] = {}
 
-    def definition(self, role: DatabaseRole, *, patient: bool = True) -> Json:
+    def definition(self, role: Source, *, patient: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
-        place = f"{role.mount}/roles/{role.role}"
+        place = f"{role.mount}/roles/{role.role_name}"
         try:
             return data_of(self._session.read(quote(place), patient=patient))
-        except Answer as error:
-            what = f"there is no role {role.role} in {role.mount}/"
+        except HttpError as error:
+            what = f"there is no role {role.role_name} in {role.mount}/"
             denied = f"the bridge's token may not read the role of {role}"
             absent = VaultRefused(Reason.ROLE_MISSING, what)
             raise refusal(error, role, place, "read", denied=denied, absent=absent) from None
 
-    def lifetimes(self, role: DatabaseRole, *, patient: bool = True) -> RoleDocument:
+    def lifetimes(self, role: Source, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs that Vault applies: it caps those of the role at the mount's maximum."""
         data = self.definition(role, patient=patient)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        mount = self.mount(f"{role.mount}/roles/{role.role}", patient=patient)
+        mount = self.mount(f"{role.mount}/roles/{role.role_name}", patient=patient)
         try:
             default, longest = float(data["default_ttl"]), float(data["max_ttl"])
         except (KeyError, TypeError, ValueError):
@@ -50,7 +50,7 @@ class Roles:
 
     def max_lease_ttl(self, mount: str, below: str) -> float:
         """Read the maximum that applies to a mount, also on OpenBao; 0 if that is not granted."""
-        with suppress(Answer, NotVault, KeyError, TypeError, ValueError):
+        with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
             return self.mount(f"{mount}/{below}").max_ttl or float(
                 data_of(self._session.read(f"sys/mounts/{quote(mount)}/tune"))["max_lease_ttl"]
             )
@@ -62,7 +62,7 @@ class Roles:
         For a mount that is not tuned, Vault reports the server's TTLs and OpenBao 0. Any right
         below the mount includes this request. If a gateway blocks it, the last answer counts.
         """
-        with suppress(Answer, NotVault, KeyError, TypeError, ValueError):
+        with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
             answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
             config = data_of(answer)["config"]
             default, longest = config["default_lease_ttl"], config["max_lease_ttl"]

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial, partialmethod
 from typing import Any, TypeVar
 
-import requests
 from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_attempt
 from tenacity.wait import wait_random_exponential
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
-from bridge.servers.vault.http import Answer, Http, Json
+from bridge.servers.vault.http import Api, Http, HttpError, Json
 from bridge.servers.vault.login import Login
 
 READ_TRIES = 3
@@ -27,55 +28,43 @@ class Session:
     """A connection with the bridge's login.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
-    does not accept the bridge's credential, and ``Answer`` for a refusal by Vault.
+    does not accept the bridge's credential, and ``HttpError`` for a refusal by Vault.
+
+    Attributes:
+        reads: hvac's API for requests that may be repeated; it retries after transient errors.
+        once: The same without retries.
+        writes: hvac's API for writes, which are sent once.
     """
 
     def __init__(self, http: Http, login: Login) -> None:
         self.http = http
         self.login = login
+        self.reads = Api(partial(self._send, patient=True))
+        self.once = Api(self._send)
+        self.writes = Api(partial(self._send, write=True))
 
     def read(self, place: str, *, patient: bool = True) -> Any:
-        """Read.
-
-        Args:
-            patient: Whether to retry after errors that pass.
-        """
-        if not patient:
-            return self.read_once(place)
-        return self._again_and_again(lambda: self.read_once(place))
-
-    def read_once(self, place: str) -> Any:
-        """Read, without retrying."""
-        return self._with_token(lambda token: self.http.get(place, token))
+        """Read any API path; if ``patient``, retry after transient errors."""
+        return self._send("get", place, patient=patient)
 
     def read_bytes(self, place: str, *, patient: bool = True) -> bytes:
         """Read, and return the unparsed answer."""
-
-        def read() -> Any:
-            return self._with_token(lambda token: self.http.get_bytes(place, token))
-
-        found: bytes = self._again_and_again(read) if patient else read()
-        return found
-
-    def ask(self, place: str, body: Json) -> Any:
-        """Post a request that may be repeated, such as a look-up; retry as ``read`` does."""
-        return self._again_and_again(
-            lambda: self._with_token(lambda token: self.http.post(place, token, body))
-        )
+        return bytes(self._send("get", place, patient=patient, parse=False))
 
     def write(self, place: str, body: Json) -> Any:
         """Post once. After a 403 nothing was done, so a dead token is replaced here too."""
-        return self._with_token(lambda token: self.http.post(place, token, body, write=True))
+        return self._send("post", place, body, write=True)
 
     def patch(self, place: str, body: Json) -> Any:
-        """Send a JSON merge patch once."""
-        return self._with_token(lambda token: self.http.patch(place, token, body))
+        """Send a JSON merge patch once; null removes a key."""
+        return self._send("patch", place, body, write=True)
 
-    def delete(self, place: str) -> Any:
-        """Send a DELETE request once."""
-        return self._with_token(lambda token: self.http.delete(place, token))
-
-    def _again_and_again(self, call: Callable[[], Any]) -> Any:
+    def _send(
+        self, verb: str, place: str, body: Json | None = None, patient: bool = False, **how: Any
+    ) -> Any:
+        call = partial(self.http.request, verb, place, body, **how)
+        if not patient:
+            return self._with_token(call)
         retrying = Retrying(
             retry=retry_if_exception(_may_pass_at_once),
             stop=_given_up,
@@ -83,7 +72,11 @@ class Session:
             sleep=self.http.cancellation.sleep,
             reraise=True,
         )
-        return retrying(call)
+        return retrying(self._with_token, call)
+
+    # Methods of earlier releases.
+    read_once = partialmethod(_send, "get")
+    ask = partialmethod(_send, "post", patient=True)
 
     def token(self) -> str:
         """Return the token of the login; log in if there is none."""
@@ -93,18 +86,18 @@ class Session:
         """Use the login, which may wait for a server; abandoned in the same way as requests."""
         return self.http.cancellation.run(call)
 
-    def _with_token(self, call: Callable[[str], Any]) -> Any:
+    def _with_token(self, call: Callable[..., Any]) -> Any:
         token = self.token()
         try:
-            return call(token)
-        except Answer as answer:
+            return call(token=token)
+        except HttpError as answer:
             if not (answer.forbidden and self._is_dead(token)):
                 raise
         self.login.forget(token)
         token = self.token()
         try:
-            return call(token)
-        except Answer as answer:
+            return call(token=token)
+        except HttpError as answer:
             if answer.forbidden and self._is_dead(token):
                 self.login.take_as_alive()
             raise
@@ -113,21 +106,21 @@ class Session:
         return self.aside(lambda: self.login.is_dead(token))
 
 
-def data_of(answer: Any) -> Json:
-    """Return the ``data`` of an answer.
+def data_of(answer: Any, key: str = "data") -> Json:
+    """Return the ``data`` of an answer, or another part.
 
     Raises:
         VaultUnreachable: It has none: it comes from a proxy, or is incomplete.
     """
-    data = answer.get("data") if isinstance(answer, dict) else None
+    data = answer.get(key) if isinstance(answer, dict) else None
     if not isinstance(data, dict):
         raise VaultUnreachable("Vault's answer is not understood")
     return data
 
 
-def missing(error: Answer, source: Source) -> VaultError | None:
+def missing(error: HttpError, source: Source) -> VaultError | None:
     """Return the meaning of a 404, unless it only means that there is no such path or role."""
-    if error.status != requests.codes.not_found:
+    if not error.not_found:
         return None
     if "namespace not found" in error.text:
         what = f"there is no namespace {source.namespace} in Vault"
@@ -148,7 +141,7 @@ def missing(error: Answer, source: Source) -> VaultError | None:
     return None
 
 
-def remedy(error: Answer) -> str:
+def remedy(error: HttpError) -> str:
     """Return what to do about a refusal by the database engine; empty if that is not known."""
     return next((hint for signs, hint in _REMEDIES if re.search(signs, error.text)), "")
 
@@ -161,8 +154,24 @@ _REMEDIES = (
 )
 
 
+@contextmanager
+def updating(ignore: str = "") -> Iterator[None]:
+    """Raise the refusal of a POST as ``VaultRefused``, unless it matches the pattern ``ignore``."""
+    try:
+        yield
+    except HttpError as error:
+        if ignore and re.search(ignore, error.text):
+            return
+        if error.forbidden:
+            message = f"the bridge's token may not use {error.place}"
+            hint = f'grant `update` on "{error.place}": `vault-bridge policy` has the line'
+            raise VaultRefused(Reason.PERMISSION_DENIED, message, hint=hint) from None
+        message = f"Vault answered {error.text} at {error.place}"
+        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error)) from None
+
+
 def refusal(
-    error: Answer,
+    error: HttpError,
     source: Source,
     place: str,
     capability: str,
@@ -186,7 +195,7 @@ def refusal(
             denied or f"the bridge's token may not use {place}",
             hint=f'grant `{capability}` on "{place}"',
         )
-    if error.status == requests.codes.not_found:
+    if error.not_found:
         what = f"there is nothing at {place} in Vault"
         return missing(error, source) or absent or VaultRefused(Reason.PATH_MISSING, what)
     message = f"Vault answered {error.text} for {asked or source}"

@@ -12,7 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.text.times import instant
 from bridge.runtime.clock import Clock
-from bridge.servers.vault.http import Answer, Json
+from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing, refusal
 from bridge.sources.static.source import StaticRoles
 
@@ -86,7 +86,7 @@ class Statics:
         place = f"{source.mount}/{what}/{role}"
         try:
             return data_of(self._session.read(quote(place), patient=patient))
-        except Answer as error:
+        except HttpError as error:
             raise _refusal(error, source, role, place) from None
 
     def rotate(self, source: StaticRoles, role: str) -> None:
@@ -98,7 +98,7 @@ class Statics:
         place = f"{source.mount}/rotate-role/{role}"
         try:
             self._session.write(f"{quote(source.mount)}/rotate-role/{quote(role)}", {})
-        except Answer as error:
+        except HttpError as error:
             raise _refusal(error, source, role, place, "update") from None
 
     def password(self, source: StaticRoles, role: str) -> Password:
@@ -125,7 +125,7 @@ _UNKNOWN = re.compile("no static role|unknown role")
 
 
 def _refusal(
-    error: Answer, source: StaticRoles, role: str, place: str, capability: str = "read"
+    error: HttpError, source: StaticRoles, role: str, place: str, capability: str = "read"
 ) -> VaultError:
     what = f"there is no static role {role} in {source.mount}/"
     absent = VaultRefused(Reason.ROLE_MISSING, what)

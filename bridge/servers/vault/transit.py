@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import base64
-from urllib.parse import quote
 
-from bridge.errors import VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import TransitKey
-from bridge.model.reasons import Reason
-from bridge.servers.vault.http import Answer, Json
-from bridge.servers.vault.session import Session, data_of
+from bridge.servers.vault.session import Session, data_of, updating
 
 
 class Transit:
@@ -20,37 +17,24 @@ class Transit:
     """
 
     def __init__(self, session: Session) -> None:
-        self._session = session
+        self._api = session.reads.transit
 
     def sign(self, key: TransitKey, text: str) -> str:
         """Return Vault's signature of a text, as in ``vault:v1:...``."""
-        data = self._ask(key, "sign", {"input": _encoded(text)})
-        signature = data.get("signature")
+        with updating():
+            answer = self._api.sign_data(key.key, _encoded(text), mount_point=key.mount)
+        signature = data_of(answer).get("signature")
         if not isinstance(signature, str):
             raise VaultUnreachable("Vault's answer to a request for a signature is not understood")
         return signature
 
     def is_valid(self, key: TransitKey, text: str, signature: str) -> bool:
         """Return whether a signature is one of this key for a text."""
-        body = {"input": _encoded(text), "signature": signature}
-        return bool(self._ask(key, "verify", body).get("valid"))
-
-    def _ask(self, key: TransitKey, verb: str, body: Json) -> Json:
-        place = f"{key.mount}/{verb}/{key.key}"
-        try:
-            return data_of(self._session.ask(quote(place), body))
-        except Answer as error:
-            raise _refusal(error, place) from None
-
-
-def _refusal(error: Answer, place: str) -> VaultError:
-    if error.forbidden:
-        return VaultRefused(
-            Reason.PERMISSION_DENIED,
-            f"the bridge's token may not use {place}",
-            hint=f'grant `update` on "{place}": `vault-bridge policy` has the line',
-        )
-    return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {place}")
+        with updating():
+            answer = self._api.verify_signed_data(
+                key.key, _encoded(text), signature, mount_point=key.mount
+            )
+        return bool(data_of(answer).get("valid"))
 
 
 def _encoded(text: str) -> str:

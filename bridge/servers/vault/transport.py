@@ -8,6 +8,7 @@ from typing import Any
 
 import requests
 from requests.adapters import HTTPAdapter
+from requests.cookies import extract_cookies_to_jar
 from urllib3.connection import HTTPConnection
 from urllib3.connectionpool import HTTPConnectionPool
 
@@ -25,8 +26,7 @@ def base_url(settings: VaultSettings) -> str:
 
 def open_session(settings: VaultSettings) -> requests.Session:
     """Return a session that ignores the environment. Reads the PEM files; raises ``OSError``."""
-    session = requests.Session()
-    session.trust_env = False
+    session = _Session(base_url(settings))
     if settings.address.startswith(_UNIX):
         session.mount("http://", _UnixAdapter(settings.address.removeprefix(_UNIX)))
         return session
@@ -85,6 +85,32 @@ _CAUSES = (
     (socket.gaierror, "its name is not known", "correct `vault.address`, or check DNS"),
     (TimeoutError, "no answer in time", "does a firewall drop it? See `vault.address`"),
 )
+
+
+class _Session(requests.Session):
+    """Prepares once what all requests share, which saves much of the CPU of a read."""
+
+    def __init__(self, base: str) -> None:
+        super().__init__()
+        self.trust_env = False
+        self._base = f"{base.rstrip('/')}/"
+        self._template = self.prepare_request(requests.Request("GET", self._base))
+
+    def request(self, method: Any, url: Any, *_: Any, **options: Any) -> requests.Response:
+        """Send ``headers`` and ``json`` to a URL that is quoted already; follow no redirect."""
+        request = self._template.copy()
+        request.method, request.url = method.upper(), f"{request.url}{url.removeprefix(self._base)}"
+        request.headers.update(options["headers"])
+        if options["json"] is not None:
+            request.prepare_body(None, None, options["json"])
+        if self.cookies:  # of a sticky load balancer
+            request.prepare_cookies(self.cookies)
+        adapter = self.get_adapter(url)
+        answer = adapter.send(request, timeout=options["timeout"], proxies=self.proxies)
+        if "Set-Cookie" in answer.headers:
+            extract_cookies_to_jar(self.cookies, request, answer.raw)  # type: ignore[no-untyped-call]
+        answer.content  # noqa: B018 - read here, where the caller can stop waiting
+        return answer
 
 
 class _UnixConnection(HTTPConnection):

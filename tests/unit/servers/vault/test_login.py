@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from bridge.model.configuration.settings import AppRole
-from bridge.servers.vault.http import Http
+from bridge.servers.vault.http import Api, Http
 from bridge.servers.vault.login import Login
 from tests.support.processes import eventually
 
@@ -25,12 +25,15 @@ class _Http:
         self.lookups = 0
         self.go_on = threading.Event()
 
-    def post(self, _place: str, _token: str, _body: object) -> dict[str, Any]:
+    def api(self, _token: str = "") -> Api:
+        return Api(lambda method, *_: getattr(self, method)())
+
+    def post(self) -> dict[str, Any]:
         self.logins += 1
         assert self.go_on.wait(60)
         return {"auth": {"client_token": f"token-{self.logins}", "lease_duration": 60}}
 
-    def get(self, _place: str, _token: str) -> dict[str, Any]:
+    def get(self) -> dict[str, Any]:
         self.lookups += 1
         return {"data": {}}
 
