@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from bridge.model.cycle.actions import Action, MintGeneration, Tend, TendGeneration, concerns
@@ -38,14 +38,24 @@ class StillRunning(Exception):
 class _Pending:
     action: _Write
     result: Future[Any]
-    finish: Callable[[], Outcome]
+    finish: Callable[[], Outcome] | None
     since: float
 
 
 class BackgroundWrites:
-    """Runs the cycle's writes to Vault. Outside of ``enabled`` it waits for each one."""
+    """Runs the cycle's writes to Vault. Outside of ``enabled`` it waits for each one.
 
-    def __init__(self, vault: Vault, cancellation: Cancellation | None = None) -> None:
+    Args:
+        leads: Asked from a write's thread before each request, since a login may delay it.
+    """
+
+    def __init__(
+        self,
+        vault: Vault,
+        cancellation: Cancellation | None = None,
+        leads: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self._leads = leads
         self._vault = vault
         self._cancellation = cancellation or Cancellation()
         self._wake: Callable[[], object] | None = None
@@ -105,7 +115,7 @@ class BackgroundWrites:
                 return then(result.result())
 
         self._idle = None
-        session.heed(cancellation.in_place())
+        session.heed(cancellation.in_place(lambda: not self._leads()))
         cancellation.run(start, write=True)
         if not result.done():
             self._pending.append(_Pending(action, result, finish, boot_clock()))
@@ -120,15 +130,19 @@ class BackgroundWrites:
         for each in tuple(self._pending):
             if each.result.done():
                 self._pending.remove(each)
-                yield each.action, each.finish
+                if each.finish:
+                    yield each.action, each.finish
 
     def blocks(self, action: Action) -> bool:
         """Return whether an action must wait for a write whose result was not taken yet."""
         return any(_conflicts(each, action) for each in self._pending)
 
     def forget(self) -> None:
-        """Drop all results. A credential that nobody commits expires with its custody token."""
-        self._pending.clear()
+        """Drop all results. A credential that nobody commits expires with its custody token.
+
+        A write that is still running may yet take effect, so it goes on blocking.
+        """
+        self._pending = [replace(p, finish=None) for p in self._pending if not p.result.done()]
 
 
 def _conflicts(pending: _Pending, action: Action) -> bool:

@@ -1,15 +1,20 @@
 """What waits for a slow write to Vault, and what does not."""
 
 import threading
+from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from unittest.mock import Mock
 
 import pytest
 
+from bridge.errors import Cancelled
 from bridge.model.cycle.actions import Tend, TendGeneration
 from bridge.model.reasons import Reason
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import background
+from tests.contract.test_vault_answers import approle, granted, session
+from tests.support.answers import answers
 
 RENEW = TendGeneration(
     secret="db",
@@ -62,3 +67,32 @@ def test_the_leaders_lease_is_kept_while_an_irreversible_write_may_land(answer, 
     with writes.enabled(lambda: None), pytest.raises(background.StillRunning):
         writes.run(running, answer.wait, str)
     assert cancellation.unfinished == kept
+
+
+def test_a_rotation_from_before_a_change_of_leader_still_blocks(answer):
+    writes, woken = background.BackgroundWrites(Mock()), threading.Event()
+    with writes.enabled(woken.set):
+        with pytest.raises(background.StillRunning):
+            writes.run(ROTATE, answer.wait, str)
+        writes.forget()
+        assert writes.blocks(ROTATE)
+        answer.set()
+        assert woken.wait(60)
+        assert list(writes.finished()) == []
+        assert not writes.blocks(ROTATE)
+
+
+def test_a_write_is_not_sent_if_leadership_is_lost_during_its_login(answer, tmp_path):
+    with answers() as server, closing(session(server, tmp_path, approle(tmp_path))) as vault:
+        server.reply = lambda _: replace(granted(60), before=answer.wait)
+        writes = background.BackgroundWrites(vault, leads=lambda: not answer.is_set())
+        woken = threading.Event()
+        with writes.enabled(woken.set):
+            with pytest.raises(background.StillRunning):
+                writes.run(SHORTEN, partial(writes.session.leases.shorten, "a/1", 1), str)
+            answer.set()
+            assert woken.wait(60)
+            assert server.asked("sys/leases") == []
+            [(_, finish)] = writes.finished()
+            with pytest.raises(Cancelled):
+                finish()
