@@ -25,6 +25,11 @@ if TYPE_CHECKING:
 _KINDS: list[type[Source]] = []
 
 
+def _path(kind: type[Source]) -> tuple[str, str]:
+    """Return where a kind is defined: two kinds may call their sources by one name."""
+    return kind.__module__, kind.__qualname__
+
+
 class Source(ABC):
     """A place in Vault that secrets are made from. Equal ones are looked at once.
 
@@ -215,9 +220,20 @@ class Prefix(Source):
         """Return the relative path of a source; None where it is not below this."""
 
 
-def _path(kind: type[Source]) -> tuple[str, str]:
-    """Return where a kind is defined: two kinds may call their sources by one name."""
-    return kind.__module__, kind.__qualname__
+class RoleSet(Source):
+    """Static roles of one engine, whose passwords Vault rotates."""
+
+    __slots__ = ()
+
+    roles: tuple[str, ...]
+
+    def never_rotated(self, role: str) -> str:
+        """Return what to do about a role that was imported without a rotation."""
+        return (
+            f"Vault has never rotated {role}, so its password is not one of Vault's:"
+            f" `vault write -f {self.mount}/rotate-role/{role}` sets one, and locks out whatever"
+            " still uses the present one"
+        )
 
 
 def source_from(label: Mapping[str, Any]) -> Source:

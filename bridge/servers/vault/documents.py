@@ -13,7 +13,7 @@ from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, Va
 from bridge.model.text.times import instant, moment
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
-from bridge.sources.kv.source import KvPath
+from bridge.sources.folder import Folder
 
 
 class WrittenMeanwhile(VaultError):
@@ -93,8 +93,8 @@ class Documents:
         except HttpError as error:
             if "check-and-set parameter did not match" in error.text:
                 raise WrittenMeanwhile(f"somebody else has written {place}") from None
-            source, denied = KvPath("", self._mount, path), "permission denied"
-            raise refusal(error, source, place, capability, denied=denied) from None
+            folder, denied = Folder("", self._mount, path.rpartition("/")[0]), "permission denied"
+            raise refusal(error, folder, place, capability, denied=denied, asked=place) from None
         except NOT_UNDERSTOOD:
             raise VaultUnreachable(f"the answer for {place} is not one of KV version 2") from None
 

@@ -16,6 +16,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.servers.vault.http import Api, Http, HttpError, Json
 from bridge.servers.vault.login import Login
+from bridge.sources.folder import Folder
 
 READ_TRIES = 3
 _T = TypeVar("_T")
@@ -118,7 +119,7 @@ def data_of(answer: Any, key: str = "data") -> Json:
     return data
 
 
-def missing(error: HttpError, source: Source) -> VaultError | None:
+def missing(error: HttpError, source: Source | Folder) -> VaultError | None:
     """Return the meaning of a 404, unless it only means that there is no such path or role."""
     if not error.not_found:
         return None
@@ -172,7 +173,7 @@ def updating(ignore: str = "") -> Iterator[None]:
 
 def refusal(
     error: HttpError,
-    source: Source,
+    source: Source | Folder,
     place: str,
     capability: str,
     *,

@@ -11,10 +11,10 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.text.times import instant
+from bridge.model.versions.source import RoleSet
 from bridge.runtime.clock import Clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing, refusal
-from bridge.sources.static.source import StaticRoles
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,13 +43,13 @@ class Statics:
         self._deadlines: dict[tuple[str, str], tuple[Json, float]] = {}
         """By mount and role: the role as it was read, and its next scheduled rotation."""
 
-    def roles(self, source: StaticRoles, *, patient: bool = True) -> StaticDocument:
+    def roles(self, source: RoleSet, *, patient: bool = True) -> StaticDocument:
         """Read when each role was rotated."""
         return StaticDocument(
             {role: self.role(source, role, patient=patient) for role in source.roles}
         )
 
-    def role(self, source: StaticRoles, role: str, *, patient: bool = True) -> StaticRole:
+    def role(self, source: RoleSet, role: str, *, patient: bool = True) -> StaticRole:
         """Read when one role was rotated, and when Vault rotates it by itself."""
         data = self.definition(source, role, patient=patient)
         try:
@@ -58,13 +58,11 @@ class Statics:
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
 
-    def definition(self, source: StaticRoles, role: str, *, patient: bool = True) -> Json:
+    def definition(self, source: RoleSet, role: str, *, patient: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
         return self._read(source, "static-roles", role, patient=patient)
 
-    def _scheduled(
-        self, source: StaticRoles, role: str, data: Json, *, patient: bool
-    ) -> float | None:
+    def _scheduled(self, source: RoleSet, role: str, data: Json, *, patient: bool) -> float | None:
         """Return when a role's schedule comes next; None without one.
 
         Vault gives the ``ttl`` only with the password, so it is read once for each state of the
@@ -82,14 +80,14 @@ class Statics:
             self._deadlines[source.mount, role] = data, deadline
         return deadline
 
-    def _read(self, source: StaticRoles, what: str, role: str, *, patient: bool = True) -> Json:
+    def _read(self, source: RoleSet, what: str, role: str, *, patient: bool = True) -> Json:
         place = f"{source.mount}/{what}/{role}"
         try:
             return data_of(self._session.read(quote(place), patient=patient))
         except HttpError as error:
             raise _refusal(error, source, role, place) from None
 
-    def rotate(self, source: StaticRoles, role: str) -> None:
+    def rotate(self, source: RoleSet, role: str) -> None:
         """Give a role a new password; the former one is refused at once.
 
         If the database is unreachable, Vault answers with a 500 and rotates the role some time
@@ -101,7 +99,7 @@ class Statics:
         except HttpError as error:
             raise _refusal(error, source, role, place, "update") from None
 
-    def password(self, source: StaticRoles, role: str) -> Password:
+    def password(self, source: RoleSet, role: str) -> Password:
         """Read a role's present password."""
         data = self._read(source, "static-creds", role)
         try:
@@ -125,7 +123,7 @@ _UNKNOWN = re.compile("no static role|unknown role")
 
 
 def _refusal(
-    error: HttpError, source: StaticRoles, role: str, place: str, capability: str = "read"
+    error: HttpError, source: RoleSet, role: str, place: str, capability: str = "read"
 ) -> VaultError:
     what = f"there is no static role {role} in {source.mount}/"
     absent = VaultRefused(Reason.ROLE_MISSING, what)

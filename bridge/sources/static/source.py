@@ -19,14 +19,14 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
 from bridge.model.vault.view import Document, Unreadable
 from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import RoleSet, Source
 
 _NEVER = 10 * 365 * 86400.0
 """Seconds that mean "no end"."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class StaticRoles(Source):
+class StaticRoles(RoleSet):
     """Static roles of Vault's database engine; each generation is the password of one of them.
 
     Two objects with the same roles are equal, whatever their order.
@@ -126,14 +126,6 @@ class StaticRoles(Source):
         over = rotated > created  # 3
         hard_end = deadline if len(self.roles) > 1 else None
         return CredentialState(None if over else life, hard_end, over, unknown)
-
-    def never_rotated(self, role: str) -> str:
-        """Return what to do about a role that was imported without a rotation."""
-        return (
-            f"Vault has never rotated {role}, so its password is not one of Vault's:"
-            f" `vault write -f {self.mount}/rotate-role/{role}` sets one, and locks out whatever"
-            " still uses the present one"
-        )
 
     def holds_role(self, role: str) -> bool:
         """Return whether a role is one of them."""
