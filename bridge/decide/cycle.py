@@ -16,7 +16,7 @@ from bridge.decide.credentials.generations import (
 )
 from bridge.decide.decision import Decision, total
 from bridge.decide.resolve import Asked, resolved
-from bridge.decide.services.move import move_services
+from bridge.decide.rollout.step import move_services
 from bridge.decide.summary import summarise
 from bridge.decide.upkeep import keep_up
 from bridge.decide.versions.choose import choose_versions, find_targets

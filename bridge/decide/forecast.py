@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.cycle import decide
-from bridge.decide.services.waves import waves_for
+from bridge.decide.rollout.waves import waves_for
 from bridge.model.configuration.desired import AskedBy, Desired, wave_of
 from bridge.model.cycle.actions import (
     Action,

@@ -9,7 +9,7 @@ from bridge.decide.credentials.generations import generations_by_name, generatio
 from bridge.decide.credentials.stage import vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
-from bridge.decide.services.gates import FORGOTTEN_AFTER
+from bridge.decide.rollout.admission import FORGOTTEN_AFTER
 from bridge.decide.services.progress import on_trial, progress_of, watched
 from bridge.decide.versions.confirmation import second_look_of
 from bridge.decide.versions.target import Target, find_target
@@ -160,12 +160,6 @@ def _watches(known: Context) -> Mapping[str, Watch]:
             tasks = known.swarm.tasks_by_service.get(service.id, ())
             progress = progress_of(service, tasks, trial)
             watches[service.id] = watched(service, progress, before, known.now)
-        elif before and before.lost and _has_open_record(service.id, known):
+        elif before and before.lost and known.swarm.rolling_to(known.instance, service.id):
             watches[service.id] = before  # it went back, and why has yet to be judged
     return watches
-
-
-def _has_open_record(service_id: str, known: Context) -> bool:
-    """Return whether a roll of ours is recorded for a service and not closed."""
-    begun = known.swarm.open_records.get(service_id, ())
-    return any(mirror.instance == known.instance for mirror in begun)

@@ -10,8 +10,8 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import Decision
 from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
-from bridge.decide.services.move import Services
-from bridge.decide.services.state import ServiceState
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.step import Services
 from bridge.decide.standing import with_standing
 from bridge.decide.unmet import no_secrets, notices_of, services_without
 from bridge.decide.versions.choose import Versions
@@ -116,7 +116,7 @@ def _conditions(
     conditions: list[Condition] = []
     for target in versions.targets:
         name = target.secret.name
-        states, notice = services.of_secret(name), notices.get(name)
+        states, notice = services.users[name], notices.get(name)
         found = condition_of(target, states, known, without.get(name, ()), notice)
         conditions.append(found)
     conditions += unmapped(known)
@@ -129,7 +129,7 @@ def _conditions(
     inferred = known.vault.inferred
     conditions, more = show_refusals(conditions, holds, known.swarm, inferred=inferred)
     conditions = _with_alarms(conditions, holds)
-    standing = with_standing(conditions, known.swarm, known.instance)
+    standing = with_standing(conditions, known.swarm, known.instance, services.rollouts)
     paused = _paused(conditions, holds, known)
     return tuple(standing), (*holds, *more, *paused, *_unrecorded(known))
 
@@ -172,7 +172,7 @@ def _unrecorded(known: Context) -> tuple[Hold, ...]:
 
 def condition_of(
     target: Target,
-    states: Iterable[ServiceState],
+    states: Iterable[ServiceRollout],
     known: Context,
     without: Iterable[ServiceCondition],
     notice: Hold | None,
@@ -244,7 +244,7 @@ def _rotation(target: Target, instance: str) -> str:
     return rotation_of(instance, name, newest) if newest else ""
 
 
-def _with_who_asked(target: Target, states: Iterable[ServiceState]) -> list[ServiceCondition]:
+def _with_who_asked(target: Target, states: Iterable[ServiceRollout]) -> list[ServiceCondition]:
     """Return the conditions of the services that have to do with a secret, each with the reason."""
     name = target.secret.name
     asked = {mapping.service: mapping.asked_by for mapping in target.secret.services}

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.services.limits import approvals_over
-from bridge.decide.services.move import Services
-from bridge.decide.services.records import blocks_over, commands_over, good_mark, records_over
-from bridge.decide.services.state import ServiceState
+from bridge.decide.rollout.completion import approvals_over, commands_over, good_mark
+from bridge.decide.rollout.records import blocks_over, records_over
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.step import Services
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.marks import gone_marks, outlived_marks, unused_marks
 from bridge.decide.versions.operators import let_go
@@ -25,14 +25,14 @@ def keep_up(versions: Versions, services: Services, known: Context) -> Decision:
     """Return what is written down and removed, for each name and for those no longer configured."""
     over = Decision(chains=(*let_go(known), *gone_marks(known.instance, known.swarm)))
     each = (
-        _of_name(target, services.of_secret(target.secret.name), known, frozen=versions.frozen)
+        _of_name(target, services.users[target.secret.name], known, frozen=versions.frozen)
         for target in versions.targets
     )
     return total((*each, over))
 
 
 def _of_name(
-    target: Target, states: Sequence[ServiceState], known: Context, *, frozen: bool
+    target: Target, states: Sequence[ServiceRollout], known: Context, *, frozen: bool
 ) -> Decision:
     """Return what is written down and removed for one name.
 

@@ -1,1 +1,1 @@
-"""Where does each service stand, and what moves next: wants, progress, judgement, turns."""
+"""What the spec and the tasks of a service show. The rules that act on it are in ``rollout``."""

@@ -20,7 +20,6 @@ from bridge.decide.services.progress import Progress
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 
 PATIENCE = 5.0
@@ -31,7 +30,7 @@ _MAY_HANG = frozenset((None, UpdateState.UPDATING))
 
 
 def wake_of(
-    service: Service, tasks: Iterable[Task], progress: Progress, watch: Watch, record: RollRecord
+    service: Service, tasks: Iterable[Task], progress: Progress, watch: Watch, began: str
 ) -> WakeUpdater | None:
     """Return the write that wakes a hung updater: once for each roll and set of dead nodes.
 
@@ -53,7 +52,7 @@ def wake_of(
             return None
         if watch.idle < service.monitor + service.delay + PATIENCE:
             return None
-    token = " ".join((record.at, *places))
+    token = " ".join((began, *places))
     if service.woken == token:
         return None
     return WakeUpdater(

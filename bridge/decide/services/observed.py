@@ -1,44 +1,31 @@
-"""How do the tasks of a service stand with what is on trial there, and were they verified?"""
+"""What is observed of a service in one cycle: progress, bake time, verification, crash loops."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.bindings import Binding
-from bridge.decide.services.crashing import Crashing, crashing
-from bridge.decide.services.own import awaits_answer
-from bridge.decide.services.progress import (
-    Progress,
-    baked_at,
-    on_trial,
-    progress_of,
-    settled_at,
-    watched,
-)
-from bridge.decide.services.verification import had_to_leave, result_of, verification_of
-from bridge.model.configuration.probe import Verification
+from bridge.decide.services.progress import Progress, on_trial, progress_of, settled_at, watched
+from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.vault.view import Unreadable
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Observed:
-    """The tasks of a service, against the versions that are on trial there.
+    """The tasks of a service, measured against its candidates.
 
     Attributes:
-        settled_at: When it frees its place in flight; never while they have not converged.
-        baked_at: When they will have baked as they are; None while they have not converged or where
-            they were verified in vain, never while there is an answer to wait for.
-        verification: What is to be verified of them.
-        awaits: The answer that is waited for, as a reason and in words.
-        refuted: Why their verification has failed; empty where it has not.
-        crashing: What is known of it where its tasks fail again and again.
-        tried: Whether a version is on trial there. Of other services nobody remembers since when
-            their tasks are as they are.
+        settled_at: When it frees its place in flight.
+        baked_at: None until it has converged, or if refuted; infinite while an answer is awaited.
+        awaits: That answer, as a reason and a message.
+        refuted: Why its verification has failed; empty if it has not.
+        crashing: The message of a crash loop; empty without one.
+        wake: When time alone changes any of this.
     """
 
     tasks: tuple[Task, ...]
@@ -49,70 +36,102 @@ class Observed:
     verification: Verification | None = None
     awaits: tuple[Reason, str] | None = None
     refuted: str = ""
-    crashing: Crashing | None = None
-    tried: bool = False
+    crashing: str = ""
+    wake: tuple[float, ...] = ()
 
     @property
-    def wake(self) -> tuple[float, ...]:
-        """When time alone changes what is concluded from them."""
-        recovers = (self.crashing.until,) if self.crashing else ()
-        if self.baked_at in (None, inf) or not self.tried:
-            return recovers
-        return (self.baked_at, *recovers)
-
-    @property
-    def lacks_tasks(self) -> bool:
-        """Whether some are missing."""
-        return len(self.progress.good) < self.progress.desired
-
-    @property
-    def trouble(self) -> str:
-        """What is wrong with a service that is not well."""
-        return self.refuted or (self.crashing.text if self.crashing else self.progress.story)
+    def baking(self) -> tuple[Reason, str]:
+        """What is reported until it has baked."""
+        return self.awaits or (Reason.BAKING, self.progress.text)
 
     @property
     def not_starting(self) -> bool:
-        """Whether some are missing, and the engine says why they do not start."""
-        return self.lacks_tasks and self.progress.starts.hindered
+        """Whether tasks are missing, and the engine says why they do not start."""
+        return self.progress.lacks_tasks and self.progress.starts.hindered
 
 
-def observe(service: Service, wants: Iterable[Binding], known: Context) -> Observed:
-    """Return how the tasks of a service are doing, and when they will have settled and baked."""
-    trial = on_trial(service, known.swarm, known.instance)
-    tasks = known.swarm.tasks_by_service.get(service.id, ())
-    progress = progress_of(service, tasks, trial or service.secret_ids)
-    watch = watched(service, progress, known.memory.watches.get(service.id), known.now)
-    crashes = crashing(service, tasks, known.now)
-    observed = Observed(
-        tasks=tasks, progress=progress, watch=watch, crashing=crashes, tried=bool(trial)
-    )
+def observe(service: Service, context: Context, *, baseline_expires: bool) -> Observed:
+    """Return how the tasks of a service are doing, and when they will have settled and baked.
+
+    Args:
+        baseline_expires: A failed verification then counts for nothing: a rollback would lock the
+            service out, and it may be the probe that is broken.
+    """
+    now, candidates = context.now, on_trial(service, context.swarm, context.instance)
+    tasks = context.swarm.tasks_by_service.get(service.id, ())
+    progress = progress_of(service, tasks, candidates or service.secret_ids)
+    watch = watched(service, progress, context.memory.watches.get(service.id), now)
+    crashing, wake = _crash_loop(service, tasks, now)
+    seen = Observed(tasks=tasks, progress=progress, watch=watch, crashing=crashing, wake=wake)
     if not progress.converged:
-        return observed
-    settled = settled_at(service, tasks, watch, known.memory, known.now)
-    observed = replace(observed, settled_at=settled)
-    baked = baked_at(settled, watch, known.rollout)
-    if awaits_answer(service, trial, known):
+        return seen
+    settled = settled_at(service, tasks, watch, context.memory, now)
+    if _awaits_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
-        return replace(observed, baked_at=inf, awaits=awaits)
-    observed = _verified(replace(observed, baked_at=baked), service, trial, known)
-    if observed.refuted and had_to_leave(service, wants):
-        return replace(observed, baked_at=baked, refuted="")
-    return observed
-
-
-def _verified(
-    observed: Observed, service: Service, trial: frozenset[str], known: Context
-) -> Observed:
-    """Return what was observed with the result of its verification, where there is one to be."""
-    if observed.baked_at is None or observed.baked_at > known.now:
-        return observed
-    wanted = verification_of(service, trial, observed.watch.good, known)
-    found = result_of(wanted, known) if wanted else None
-    if found is None or found.passed:
-        return replace(observed, verification=wanted)
-    if found.passed is None:
+        return replace(seen, settled_at=settled, baked_at=inf, awaits=awaits)
+    baked = max(watch.since + context.rollout.bake, settled)
+    wake += (baked,) if candidates else ()  # other services' watches begin anew in each cycle
+    wanted = _verification(service, candidates, watch.good, context) if baked <= now else None
+    seen = replace(seen, settled_at=settled, baked_at=baked, wake=wake, verification=wanted)
+    found = context.world.verified.get(wanted, OPEN) if wanted else None
+    if found and found.passed is None:
         more = f", and has yet to pass: {found.message}" if found.message else ""
-        awaits = Reason.VERIFYING, f"it is being verified{more}"
-        return replace(observed, baked_at=inf, verification=wanted, awaits=awaits)
-    refuted = f"its verification failed: {found.message}"
-    return replace(observed, baked_at=None, verification=wanted, refuted=refuted)
+        return replace(seen, baked_at=inf, awaits=(Reason.VERIFYING, f"it is being verified{more}"))
+    if found and not (found.passed or baseline_expires):
+        return replace(seen, baked_at=None, refuted=f"its verification failed: {found.message}")
+    return seen
+
+
+def _verification(
+    service: Service, candidates: Iterable[str], tasks: frozenset[str], context: Context
+) -> Verification | None:
+    """Return what is to be verified; a result counts only for these versions and tasks."""
+    probe = probe_for(service.name, context.desired.verify)
+    new = {each for each in candidates if not context.swarm.mirror_by_id[each].rolled(service.id)}
+    return Verification(service.name, tasks | new, probe) if probe and tasks and new else None
+
+
+def _crash_loop(
+    service: Service, tasks: Iterable[Task], now: float
+) -> tuple[str, tuple[float, ...]]:
+    """Describe a crash loop, and say when it is over; between two crashes all looks healthy.
+
+    It takes two failures in one slot since the latest update: that all replicas failed once, as
+    when a database restarts, is over. It is only reported, and excuses no later version.
+    """
+    slots: dict[tuple[int, str], list[Task]] = {}
+    since = max(service.update_started, now - LATELY)
+    for task in tasks if service.desired_tasks else ():
+        if task.failed and task.seen > since and service.secret_ids <= task.secret_ids:
+            slots.setdefault(task.place, []).append(task)
+    loops = [sorted(slot, key=lambda task: task.seen) for slot in slots.values() if len(slot) > 1]
+    if not loops:
+        return "", ()
+    error = max((slot[-1] for slot in loops), key=lambda task: task.seen).error or "no error"
+    over = max(slot[-2].seen for slot in loops) + LATELY
+    return f"its tasks fail again and again; the latest reported: {error}", (over,)
+
+
+def is_own(service: Service, known: Context) -> bool:
+    """Return whether this bridge is a task of a service."""
+    task = known.swarm.own_task
+    return task is not None and task.service_id == service.id
+
+
+def _bridge_runs_on(service: Service, versions: Collection[str], context: Context) -> bool:
+    task = context.swarm.own_task if is_own(service, context) else None
+    return task is not None and not task.secret_ids.isdisjoint(versions)
+
+
+def _awaits_vault(service: Service, versions: Collection[str], context: Context) -> bool:
+    """Only Vault's answer proves the bridge's own credential; a healthy container does not."""
+    away = (isinstance(seen, Unreadable) and seen.away for seen in context.vault.paths.values())
+    return _bridge_runs_on(service, versions, context) and all(away)
+
+
+def refused_login(service: Service, versions: Collection[str], context: Context) -> str:
+    """Return why versions fail on the bridge's own service; empty if they do not."""
+    for seen in context.vault.paths.values() if _bridge_runs_on(service, versions, context) else ():
+        if isinstance(seen, Unreadable) and seen.reason == Reason.LOGIN_REFUSED and seen.everywhere:
+            return f"the bridge that runs on it cannot log in: {seen.message}"
+    return ""

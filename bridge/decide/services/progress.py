@@ -1,8 +1,8 @@
 """How far is a service's roll: under way, converged, baked, failed?
 
 ``completed`` alone proves nothing: with ``FailureAction: continue`` the engine reports it while
-every task crashes, and a foreign scale in the middle of a roll hides a failure. The tasks are the
-truth.
+every task crashes, and while an old one is still stopping; a foreign scale in the middle of a roll
+hides a failure. The tasks are the truth.
 """
 
 from __future__ import annotations
@@ -10,11 +10,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from bridge.decide.services.task_errors import latest_error
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
 from bridge.model.swarm.service import MOVING, UNFINISHED, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView
+
+NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
+"""The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
 
 LONGEST_START = 5.0
 """Seconds for which a task that cannot be started is called ``starting`` at most."""
@@ -139,6 +141,11 @@ class Progress:
     starts: Starts
 
     @property
+    def lacks_tasks(self) -> bool:
+        """Whether fewer are good than the orchestrator wants."""
+        return len(self.good) < self.desired
+
+    @property
     def only_ending(self) -> bool:
         """Whether nothing is missing but the end of tasks that are being shut down."""
         return bool(self.others) and not self.stale and len(self.good) >= self.desired
@@ -193,52 +200,31 @@ def progress_of(service: Service, tasks: tuple[Task, ...], wanted: frozenset[str
         others=len(lacking),
         stale=sum(not task.ending for task in lacking),
         desired=service.desired_tasks,
-        converged=_has_converged(service, wanted, len(good), len(lacking)),
-        error=latest_error(on_it),
+        converged=_is_steady(service, wanted)
+        and not lacking
+        and len(good) >= service.desired_tasks,
+        error=last_error(on_it, wanted),
         starts=_starts_of(tasks, on_it),
     )
 
 
-def _has_converged(service: Service, wanted: frozenset[str], good: int, others: int) -> bool:
-    """Return whether a service has all its tasks on some secrets, and will keep them so.
+def _is_steady(service: Service, wanted: frozenset[str]) -> bool:
+    """Do not ask for ``completed``: a write that restarts no task leaves no state at all."""
+    return not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
 
-    1. A look that tore shows tasks of another moment than the Spec.
-    2. The Spec refers to all of the secrets: else the engine is about to replace the tasks.
-    3. No live task lacks one. The engine calls an update ``completed`` while an old task is still
-       being shut down.
-    4. As many run as the orchestrator wants. With ``continue`` the engine calls an update
-       ``completed`` while every task crashes.
-    5. The engine is at no update and has stopped none. After writes that restart no task it reports
-       none at all, so that ``completed`` is not asked for.
 
-    Args:
-        good: How many tasks run with all of them.
-        others: How many live tasks lack one.
+def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
+    """Return the latest error of a task that should have held these secrets; empty without one."""
+    ended = (t for t in tasks if (t.error or t.state == "complete") and wanted <= t.secret_ids)
+    latest = max(ended, key=lambda task: (bool(task.error), task.seen), default=None)
+    return (latest.error or NO_ERROR) if latest else ""
+
+
+def is_coming_back(service: Service, tasks: Iterable[Task]) -> bool:
+    """Return whether a missing task is on its way, as after a rollback.
+
+    Not if the one before it ended by itself: so may the next.
     """
-    if service.torn or not wanted <= service.secret_ids:  # 1, 2
-        return False
-    if others or good < service.desired_tasks:  # 3, 4
-        return False
-    return service.update not in UNFINISHED  # 5
-
-
-def is_coming_back(
-    service: Service,
-    tasks: Iterable[Task],
-    progress: Progress,
-    rollout: Rollout,
-    memory: Memory,
-    now: float,
-) -> bool:
-    """Return whether a service lacks tasks for a moment only, as after a rollback.
-
-    One is on its way, and what ended last with the same secrets was ended from outside. If that
-    ended by itself, the service fails on them, and so may the next one. It is not counted on for
-    longer than a roll may take.
-    """
-    lacks = len(progress.good) < progress.desired
-    if not lacks or now >= overdue_at(service, memory, rollout, now):
-        return False
     reported = [t for t in tasks if service.secret_ids <= t.secret_ids and not t.lost]
     if not any(task.coming for task in reported):
         return False
@@ -349,44 +335,9 @@ def _watched_by_engine(service: Service, tasks: Iterable[Task], good: Collection
     return max(0.0, service.update_completed - max(written, default=service.update_started))
 
 
-def baked_at(settled: float, watch: Watch, rollout: Rollout) -> float:
-    """Return when a converged service will have baked, if its tasks stay as they are.
-
-    Args:
-        settled: See ``settled_at``.
-    """
-    return max(watch.since + rollout.bake, settled)
-
-
-def failure_of(
-    service: Service,
-    progress: Progress,
-    watch: Watch,
-    rollout: Rollout,
-    *,
-    excused: bool,
-    scaled_up: bool = False,
-) -> str:
-    """Return why a roll has failed; empty while it may still succeed.
-
-    Args:
-        excused: Whether the engine has stopped it for a machine that died.
-        scaled_up: Whether no update began it: the service had no task before. What its tasks need
-            may be starting with them, so that no single crash proves anything.
-    """
-    if service.update in (UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED) and not excused:
-        return f"Swarm stopped the update ({service.update_message}){progress.words}"
-    if watch.died and not scaled_up:
-        return f"a task did not stay up on it{progress.words}"
-    lacks = len(progress.good) < progress.desired or progress.stale
-    if lacks and watch.idle >= _patience(service, rollout):
-        return f"no new task became good in {rollout.timeout:g} s; {progress.story}"
-    return ""
-
-
-def timeout_at(service: Service, watch: Watch, rollout: Rollout, now: float) -> float:
-    """Return when a roll will have failed, if no further task becomes good."""
-    return now + max(0.0, _patience(service, rollout) - watch.idle)
+def time_left(service: Service, watch: Watch, rollout: Rollout) -> float:
+    """Return the seconds left for the next good task; the engine's own waiting is added."""
+    return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
 
 
 def overdue_at(service: Service, memory: Memory, rollout: Rollout, now: float) -> float:
@@ -395,8 +346,3 @@ def overdue_at(service: Service, memory: Memory, rollout: Rollout, now: float) -
     It counts from when it was seen first: when it began is told by the engine's clock.
     """
     return memory.met_at(service.id, now, service.update_started) + rollout.timeout
-
-
-def _patience(service: Service, rollout: Rollout) -> float:
-    """Return how long a new good task may be in coming: the engine itself waits between them."""
-    return rollout.timeout + service.monitor + service.delay

@@ -5,8 +5,6 @@
    of a mount is missing.
 3. A process cannot be started: ``failed``, with an error that begins ``starting container failed``,
    as where its port is taken, its command is missing, or a file field of the secret is wrong.
-
-What becomes of such a roll, ``blocked_rolls`` decides.
 """
 
 from __future__ import annotations
@@ -19,10 +17,8 @@ from bridge.decide.services.hung import PATIENCE
 from bridge.decide.services.progress import Progress, Starts
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import Blocked
-from bridge.model.swarm.service import START_FAILED, Service, Task, UpdateState
+from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
 
-_STOPPED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
 _NO_IMAGE = re.compile(
     r"no such image|pull access denied|pull rate limit|error pulling image|error from registry"
     r"|failed to (resolve reference|pull|register layer)|manifest (for|unknown)"
@@ -74,11 +70,7 @@ class Hindrance:
 
 
 def hindrance_of(
-    service: Service,
-    progress: Progress,
-    watch: Watch,
-    known: Blocked | None,
-    failure: str,
+    service: Service, progress: Progress, watch: Watch, blocked: bool, failure: str
 ) -> Hindrance | None:
     """Return why no process of a roll starts; None where one did, or while it still may.
 
@@ -92,16 +84,16 @@ def hindrance_of(
        blocked before, that is so at once, unless a task is just being started.
 
     Args:
-        known: What was noted on it before.
+        blocked: Whether it was found to be blocked before.
         failure: Why the roll has failed; empty while it may still succeed.
     """
     starts = progress.starts
     if progress.converged or watch.died or starts.ended:  # 1
         return None
-    stopped = service.update in _STOPPED
+    stopped = service.update in PAUSED
     if not starts.hindered or (stopped and not starts.refused):  # 2
         return None if stopped else _unexplained(starts, failure)
-    noted = known is not None and not starts.starting
+    noted = blocked and not starts.starting
     if not stopped and not noted and _may_yet_start(service, starts, watch, failure):  # 3
         return None
     return _explained(service, progress)  # 4

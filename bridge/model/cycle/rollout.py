@@ -7,6 +7,11 @@ from enum import StrEnum
 
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, UpdateState
+
+ROLLED_BACK = frozenset(
+    (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
+)
 
 
 class Phase(StrEnum):
@@ -19,8 +24,8 @@ class Phase(StrEnum):
     BAKING = "Baking"  # converged; bake time and verification run
     DEFERRED = "Deferred"  # updated without tasks; its next ones are judged
     BLOCKED = "Blocked"  # tasks cannot start, or the retry of that is waited for
-    FAILED = "Failed"  # the rollout has failed, and no rollback has begun
-    ROLLING_BACK = "RollingBack"  # by Swarm, or by the bridge
+    FAILED = "Failed"  # a verdict is due, or the service has nothing to be rolled back to
+    ROLLING_BACK = "RollingBack"  # by Swarm or by the bridge; due or in progress
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +39,22 @@ class SecretChange:
 
     version: SecretVersion
     record: RollRecord
+
+    @property
+    def secret(self) -> str:
+        """The secret's name."""
+        return self.version.secret
+
+    def is_intact(self, service: Service) -> bool:
+        """Return whether nobody else has changed the task template since it was recorded."""
+        return self.record.frame in ("", service.frame)
+
+    def was_sent(self, service: Service) -> bool:
+        """Return whether an update has begun since it was recorded.
+
+        The engine moves the version index itself in a rollback, and its clock may be set back.
+        """
+        return service.update_started != self.record.started
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.decide.services.task_errors import NO_ERROR, last_error
+from bridge.decide.services.progress import NO_ERROR, last_error
 from tests.support.builders import service_of, task_of
 
 API = service_of("api", "db_v2")

@@ -1,0 +1,221 @@
+"""Bindings: which version of a secret a service has, and which references should move.
+
+References are matched by id and labels, never by a name's prefix: ``db_vpn`` is not of ``db``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.rollback import (
+    Rollback,
+    is_tried_alone,
+    no_target_message,
+    rollback_target,
+)
+from bridge.decide.services.files import Files, files_of, obstacle
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.swarm.service import Reference, Service
+from bridge.model.swarm.spec import Raw, Swap, moved
+from bridge.model.swarm.view import SwarmView
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Binding:
+    """One secret of one service.
+
+    Attributes:
+        current: The version in its spec; None for a hand-made secret, or none.
+        wanted: The version that it should have.
+        files: Its references, and how they differ from the configuration.
+        swap: The references that should move; None if none should, or can.
+        hold: Why they cannot.
+        back: Why it should be rolled back; empty if it should not.
+        alone: Whether ``wanted`` is a suspect, which is tried without any other change.
+        ends: A warning that the engine will no longer expand the file as a template.
+    """
+
+    service: Service
+    target: Target
+    current: SecretVersion | None
+    wanted: SecretVersion | None
+    files: Files
+    swap: Swap | None = None
+    hold: Hold | None = None
+    back: str = ""
+    alone: bool = False
+    ends: str = ""
+
+    @property
+    def name(self) -> str:
+        """The secret's name."""
+        return self.target.secret.name
+
+    @property
+    def urgent(self) -> str:
+        """Why the service must leave its credential now; empty if it need not."""
+        return self.target.urgent.get(self.current.id, "") if self.current else ""
+
+    @property
+    def lost(self) -> bool:
+        """Whether the file was taken away, as by a stack deploy, and not by a rollback."""
+        service_id = self.service.id
+        had = (v.rolled(service_id) and not v.aside_for(service_id) for v in self.target.own)
+        return not self.files.references and any(had)
+
+    @property
+    def leaked(self) -> bool:
+        """Whether an operator wants its credential revoked at once."""
+        return bool(self.current and self.current.leased and self.current.leased.at_once)
+
+    @property
+    def cannot_wait(self) -> bool:
+        """Whether the service fails, or soon will, without this change."""
+        return bool(self.back or self.urgent or self.lost)
+
+    @property
+    def candidate(self) -> SecretVersion | None:
+        """The version that it moves forward to, unless that is good."""
+        forward = self.swap and not self.back
+        return self.wanted if forward and self.wanted and not self.wanted.good else None
+
+    def held(
+        self, reason: Reason, message: str, *, waits: bool = False, until: float | None = None
+    ) -> Hold:
+        """Return a hold or notice about this secret and service."""
+        name, at = self.name, self.service.name
+        return Hold(
+            secret=name, service=at, reason=reason, message=message, waits=waits, until=until
+        )
+
+
+def bindings_by_service(
+    targets: Sequence[Target], apply_fields: frozenset[str], context: Context
+) -> dict[str, dict[str, Binding]]:
+    """Bind each secret to the services that are listed for it or refer to it, by their ids.
+
+    Args:
+        apply_fields: Names of the secrets whose changed file fields are applied at once.
+    """
+    swarm, by_name = context.swarm, context.swarm.service_by_name
+    unmapped = frozenset(v.id for versions in context.unmapped.values() for v in versions)
+    found: dict[str, dict[str, Binding]] = {}
+    for target in targets:
+        name, own = target.secret.name, {version.id: version for version in target.own}
+        listed = {mapping.service: mapping.files for mapping in reversed(target.secret.services)}
+        users = {s.id: s for each in own for s in swarm.services_by_secret.get(each, ())}
+        users |= {by_name[each].id: by_name[each] for each in listed if each in by_name}
+        for service in users.values():
+            fields = listed.get(service.name, ())
+            files = files_of(service, name, fields, own.keys(), swarm, unmapped)
+            binding = _bind(service, target, own, files, swarm, name in apply_fields)
+            found.setdefault(service.id, {})[name] = binding
+    return {service_id: each | _conflicts(each, swarm) for service_id, each in found.items()}
+
+
+def _bind(
+    service: Service,
+    target: Target,
+    own: Mapping[str, SecretVersion],
+    files: Files,
+    swarm: SwarmView,
+    apply_fields: bool,
+) -> Binding:
+    """Return the binding of a service that is rolled back, stays, or moves forward."""
+    references = service.references_to(own)
+    ids = {ref.secret_id for ref in references}
+    current = min(map(own.__getitem__, ids), key=by_order, default=None)
+    suspect = target.suspect_for(service.id)
+    wanted = suspect or target.for_service(service.id)
+    binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
+    if current and (rollback := rollback_target(service, target, current, swarm)):
+        return _rolled_back(replace(binding, files=Files(references=references)), current, rollback)
+    if wanted is None or _stays(binding, wanted):
+        ends = _templating_ends(binding, None, swarm) if target.create else ""
+        return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
+    if hold := files.hold or _newer_unmanaged(binding, wanted, swarm):
+        return replace(binding, hold=hold)
+    if ids == {wanted.id} and not (files.changes and apply_fields):
+        return binding  # changed fields restart every task, so they wait for the next rollout
+    swap = files.swap(binding.name, wanted.id, wanted.docker_name)
+    ends = _templating_ends(binding, wanted, swarm)
+    return replace(binding, swap=swap, alone=suspect is not None, ends=ends)
+
+
+def _stays(binding: Binding, wanted: SecretVersion) -> bool:
+    """Only a mark sends a service back. What predates a restore of Vault may be long revoked."""
+    current = binding.current
+    if current and current in binding.target.mirrors:
+        return wanted.order < current.order or is_tried_alone(current, binding.service.id)
+    return current is not None and current.outlived and wanted.made_before(current)
+
+
+def _rolled_back(binding: Binding, current: SecretVersion, rollback: Rollback) -> Binding:
+    version, restore = rollback.version, rollback.restore
+    binding = replace(binding, wanted=version, back=rollback.why)
+    if version is None and restore is None:
+        message = no_target_message(binding.service, binding.target, current, rollback.why)
+        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message))
+    had = ", ".join(dict.fromkeys(ref["SecretName"] for ref in restore or ()))
+    to_id, to_name = (version.id, version.docker_name) if version else ("", had)
+    swap = binding.files.swap(binding.name, to_id, to_name)
+    return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
+
+
+def _newer_unmanaged(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:
+    """Keep a newer secret without labels: it may be the newest version, stripped of them."""
+    if binding.target.current == wanted.identity:
+        return None
+    own = {version.id for version in binding.target.own}
+    for ref in binding.files.references:
+        other = swarm.secret_by_id.get(ref.secret_id)
+        if other and other.id not in own and other.created > wanted.created:
+            return binding.held(
+                Reason.NOT_OWNED,
+                f"{binding.service.name} has {other.name}, which has no labels of a bridge and is"
+                f" newer than {wanted.docker_name}: `vault-bridge adopt {binding.name}` takes it"
+                " over",
+            )
+    return None
+
+
+def _templating_ends(binding: Binding, to: SecretVersion | None, swarm: SwarmView) -> str:
+    """Warn if a template is replaced by a plain file; ``to`` is None until that is created."""
+    created = swarm.secret_by_id.get(to.id) if to else None
+    driver = (created or binding.target.secret.content).template_driver
+    for ref in binding.files.references:
+        found = swarm.secret_by_id.get(ref.secret_id)
+        if found and found.template_driver not in ("", driver):
+            name = to.docker_name if to else f"the next version of {binding.name}"
+            return (
+                f"{found.name} is a template (driver {found.template_driver}), and {name} is taken"
+                f" as it is: `template_driver: {found.template_driver}` keeps templates, from the"
+                " next version that is mirrored on"
+            )
+    return ""
+
+
+def _conflicts(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
+    """Hold the bindings whose new files collide with another's, as labels may ask for.
+
+    The engine would refuse the whole update, and so hold up all other secrets (I8).
+    """
+    swaps = [binding.swap for binding in bindings.values() if binding.swap]
+    new = {swap.secret for swap in swaps if swap.adds or swap.changes}
+    if not new or len(swaps) == 1:
+        return {}
+    service, held = bindings[swaps[0].secret].service, {}
+    references: list[Raw] = [reference.write() for reference in service.references]
+    for swap in sorted(swaps, key=lambda swap: swap.secret in new):
+        after = moved(references, swap)
+        read = map(Reference.read, after)
+        if swap.secret in new and (hold := obstacle(service, swap, tuple(read), swarm)):
+            held[swap.secret] = replace(bindings[swap.secret], swap=None, hold=hold)
+        else:
+            references = after
+    return held

@@ -1,0 +1,105 @@
+"""The conditions of a service that do not come from an open rollout."""
+
+from __future__ import annotations
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.records import REASONS, changed_at
+from bridge.decide.rollout.rollback import undo_advice
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.failing import fails_after_all
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
+    """Report what the spec alone tells of a secret."""
+    state, reason, message, files = State.SYNCED, Reason.UP_TO_DATE, "", binding.files
+    if files.changes and not binding.swap:
+        reason, message = Reason.FIELDS_CHANGED, f"{', '.join(files.changes)} with the next roll"
+        rollout.notices.append(binding.held(reason, message))
+    if files.shared and (files.changes or files.adds) and not binding.hold:
+        rollout.notices.append(binding.held(Reason.FIELDS_SHARED, files.shared))
+    if binding.ends:
+        rollout.notices.append(binding.held(Reason.TEMPLATING_ENDS, binding.ends))
+    if binding.wanted is None or not (binding.current or binding.swap):
+        hold = binding.target.hold or binding.hold
+        state, reason = (State.HELD, hold.reason) if hold else (State.ROLLING, Reason.NEW_VERSION)
+        message = "" if binding.current else "it has no version yet"
+    rollout.report(binding.name, state, reason, message)
+
+
+def report_health(rollout: ServiceRollout) -> None:
+    """Report a service that fails, or that bakes on a version which a stack deploy gave it."""
+    observed = rollout.observed
+    if rollout.unhealthy or observed.refuted or observed.crashing:
+        _report_trouble(rollout, observed.refuted or observed.crashing or observed.progress.story)
+    elif rollout.status.baked_at is not None and not rollout.baked:
+        for version in rollout.versions:
+            if not (version.good or version.rolled(rollout.service.id)):
+                rollout.report(version.secret, State.ROLLING, *observed.baking)
+
+
+def _report_trouble(rollout: ServiceRollout, trouble: str) -> None:
+    """Degrade the secrets that changed last, and those whose version is not good yet."""
+    service, versions, reason = rollout.service, rollout.versions, Reason.SERVICE_UNHEALTHY
+    times = {v.secret: changed_at(service, rollout.bindings[v.secret].target.own) for v in versions}
+    latest = max((at for at in times.values() if at is not None), default=None)
+    last = {name for name, at in times.items() if at == latest}
+    which = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
+    which = which if len(last) < len(versions) else ""
+    for version in versions:
+        if version.secret in last or not version.good:
+            text = trouble + which + _rollback_advice(rollout, version)
+            rollout.report(version.secret, State.DEGRADED, reason, text)
+        else:
+            rollout.report(version.secret, State.SYNCED, reason, f"it is unhealthy{which}")
+
+
+def _rollback_advice(rollout: ServiceRollout, version: SecretVersion) -> str:
+    context, name = rollout.context, version.secret
+    if version.good or not fails_after_all(rollout.service, version, context.swarm, context.now):
+        return ""
+    text = f"; {version.docker_name} is not good until the service recovers"
+    target = rollout.bindings[name].target
+    older = (other for other in target.mirrors if other.order < version.order)
+    if any(not (other.quarantined or other.id in target.ended) for other in older):
+        text += f": if it is the cause, `vault-bridge rollback {name}` leads all services back"
+    return text
+
+
+def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
+    """Report that the newest version is quarantined; trouble after a rollback comes first."""
+    name, target, service_id = binding.name, binding.target, rollout.service.id
+    mark = target.mirrors[0].aside_for(service_id) if target.mirrors else None
+    if mark is None:
+        return
+    newest, found = target.mirrors[0], rollout.conditions[name]
+    message = f"{newest.docker_name} is set aside: {mark.why}"
+    if binding.current == newest and not binding.swap:
+        _report_failed_rollback(rollout, binding)
+    elif mark.by != By.OPERATOR:
+        rollout.report(name, State.DEGRADED, REASONS[mark.by], message)
+    elif found.state != State.DEGRADED:
+        rollout.hold(binding.held(Reason.SET_ASIDE, message))
+        _report_failed_rollback(rollout, binding)
+    else:
+        rollout.holds.append(binding.held(Reason.SET_ASIDE, message))
+        if found.reason == Reason.SERVICE_UNHEALTHY:
+            text = f"{found.message}; {message}; {undo_advice(target, service_id)}"
+            rollout.report(name, State.DEGRADED, found.reason, text)
+
+
+def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
+    """Report it if the service failed on what an operator chose, and has another version."""
+    target, current, service_id = binding.target, binding.current, rollout.service.id
+    chosen = target.chosen
+    if chosen is None or current is None or chosen in (current, target.mirrors[0]):
+        return
+    if (mark := chosen.aside_for(service_id)) and mark.by in FAILURES:
+        advice = f"; {undo_advice(target, service_id)}"
+        if current == target.before_rollback(service_id):
+            advice = f" again, and `vault-bridge resume {binding.name}` undoes the rollback"
+        text = f"it could not be rolled back to {chosen.docker_name}: {mark.why}"
+        text += f"; it has {current.docker_name}{advice}"
+        rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text)

@@ -1,0 +1,65 @@
+"""An operator's request to apply changed file fields at once, and not with the next rollout.
+
+It ends when no service differs any more. It is refused once Swarm rolls such an update back:
+nothing else would end it, since the version is a good one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from bridge.decide.context import Context
+from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.actions import NoteState
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import FIELDS
+from bridge.model.swarm.view import SwarmView
+
+
+def fields_asked(targets: Sequence[Target], context: Context) -> dict[str, str]:
+    """Return the secrets with an open request, each with why it is refused now, if it is."""
+    if context.desired.apply_fields:
+        return {target.secret.name: "" for target in targets}
+    names = {name for name, request in context.swarm.fields.items() if not request.refused}
+    return {t.secret.name: _refusal(t, context.swarm) for t in targets if t.secret.name in names}
+
+
+def _refusal(target: Target, swarm: SwarmView) -> str:
+    for version in target.mirrors:
+        for service in swarm.services_by_secret.get(version.id, ()):
+            record = version.open_record(service.id)
+            sent = record and SecretChange(version, record).was_sent(service)
+            fields_only = record and record.before_ids == {version.id}
+            if sent and fields_only and service.update in ROLLED_BACK:
+                return f"the update of {service.name} was rolled back ({service.update_message})"
+    return ""
+
+
+def answer_fields(
+    asked: Mapping[str, str], users: Mapping[str, Sequence[ServiceRollout]], swarm: SwarmView
+) -> Decision:
+    """End the requests that are done, and record and report those that are refused."""
+    notes, holds = [], []
+    for name, request in sorted(swarm.fields.items()):
+        label, refused = FIELDS + name, asked.get(name, "")
+        if not any(_differs(rollout, name) for rollout in users.get(name, ())):
+            why = f"no service has other file fields for {name} than the configuration"
+            notes.append(NoteState(name, {}, {label: request.write()}, Reason.WISHED, why))
+        elif refused:
+            put = {label: replace(request, refused=refused).write()}
+            notes.append(NoteState(name, put, {}, Reason.WISH_REFUSED, refused))
+        if why := refused or request.refused:
+            message = f"its changed file fields are not applied: {why}"
+            holds.append(Hold(secret=name, reason=Reason.WISH_REFUSED, message=message))
+    return Decision(chains=one_by_one(*notes), holds=tuple(holds))
+
+
+def _differs(rollout: ServiceRollout, name: str) -> bool:
+    """Count an open rollout, which may yet be rolled back, and no job."""
+    is_open = any(change.secret == name for change in rollout.status.changes)
+    return bool(is_open or rollout.bindings[name].files.changes) and not rollout.service.reruns

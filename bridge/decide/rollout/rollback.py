@@ -1,0 +1,198 @@
+"""The rollback target: where a service goes when it must leave its version.
+
+No PreviousSpec is needed: Swarm's own rollback leaves none, and any write replaces it. The baseline
+is what the roll record names. An ended credential is never a target.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from bridge.decide.versions.target import Target
+from bridge.model.stored.marks import By
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+
+References = tuple[Mapping[str, Any], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Rollback:
+    """Why a service must leave its version, and where to; without either target it cannot.
+
+    Attributes:
+        restore: The recorded references. The engine keeps tasks only if their whole spec returns.
+    """
+
+    why: str
+    version: SecretVersion | None = None
+    restore: References | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Case:
+    service_id: str
+    target: Target
+    current: SecretVersion
+    swarm: SwarmView
+
+    def marked_by(self, version: SecretVersion) -> By | None:
+        mark = version.asides.get(self.service_id)
+        return mark.by if mark else None
+
+    def older(self) -> list[SecretVersion]:
+        """Return the older versions that it may have: newest first, what has failed last."""
+        service_id, ended = self.service_id, self.target.ended
+        older = (v for v in self.target.mirrors if v.order < self.current.order)
+        usable = (v for v in older if v.id not in ended and not v.aside_for(service_id))
+        return sorted(usable, key=lambda version: not version.is_sound_for(service_id))
+
+
+def ids_of(references: References | None) -> set[str]:
+    """Return the ids of the Docker secrets that references name."""
+    return {ref["SecretID"] for ref in references or ()}
+
+
+def _baseline(case: _Case) -> References | None:
+    """Take the recorded references, unless the service or an operator has rejected them since."""
+    record = case.current.open_record(case.service_id)
+    if record is None or record.back or record.before_ids & case.target.ended:
+        return None
+    had = (version for version in case.target.mirrors if version.id in record.before_ids)
+    rejected = any(v.rolled_back or case.marked_by(v) not in (None, By.SERVICE) for v in had)
+    return None if rejected else record.before
+
+
+def _baseline_gone_from_vault(case: _Case) -> References | None:
+    """After a restore or a change of path, what is older in Vault may be long revoked."""
+    baseline, gone = _baseline(case), {version.id for version in case.target.others}
+    return baseline if baseline and ids_of(baseline) <= gone else None
+
+
+def _running_version(case: _Case) -> SecretVersion | None:
+    """Any other version needs new tasks, which do not start either."""
+    running = [t for t in case.swarm.tasks_by_service.get(case.service_id, ()) if t.running]
+    return next((v for v in case.older() if any(v.id in t.secret_ids for t in running)), None)
+
+
+def _baseline_version(case: _Case) -> SecretVersion | None:
+    ids = ids_of(_baseline(case))
+    return next((version for version in case.older() if version.id in ids), None)
+
+
+def _older_version(case: _Case) -> SecretVersion | None:
+    """Replace a baseline that is unusable or lacks the file. A blocked rollback goes no further."""
+    service_id, baseline = case.service_id, _baseline(case)
+    had_file = any(v.rolled(service_id) or v.has_baked(service_id) for v in case.target.own)
+    if baseline or (baseline == () and not had_file) or case.current.records[service_id].back:
+        return None
+    return next(iter(case.older()), None)
+
+
+def _newest_allowed(case: _Case) -> SecretVersion | None:
+    return case.target.for_service(case.service_id)
+
+
+def _good_version_it_was_unhealthy_on(case: _Case) -> SecretVersion | None:
+    """Swarm may take our rollback for a failed update, and return to the version that failed.
+
+    Not after an operator's rollback, whose choice would fail again, and not from one such version
+    to another, which would never end.
+    """
+    current, mark = case.current, case.current.aside_for(case.service_id)
+    if mark and (mark.by == By.OPERATOR or (current.good and mark.by == By.SERVICE)):
+        return None
+    good = (v for v in case.target.mirrors if v.good and v != current and not v.withdrawn)
+    valid = (version for version in good if version.id not in case.target.ended)
+    return next((version for version in valid if case.marked_by(version) == By.SERVICE), None)
+
+
+_Rules = Iterable[Callable[[_Case], SecretVersion | References | None]]
+
+WHEN_BLOCKED: _Rules = (
+    _baseline_gone_from_vault,
+    _running_version,
+    _baseline_version,
+    _older_version,
+    _baseline,
+)
+WHEN_QUARANTINED: _Rules = (
+    _baseline_gone_from_vault,
+    _newest_allowed,
+    _good_version_it_was_unhealthy_on,
+    _baseline,
+)
+
+
+def rollback_target(
+    service: Service, target: Target, current: SecretVersion, swarm: SwarmView
+) -> Rollback | None:
+    """Return the rollback that is due, by the first rule that has a target.
+
+    None if the service may stay or move forward: without a rollback target, a newer version or a
+    suspect may be its only cure.
+    """
+    block, mark = current.block_for(service.id), current.aside_for(service.id)
+    if not (block or mark) or current not in target.mirrors:
+        return None
+    case = _Case(service.id, target, current, swarm)
+    is_open = current.open_record(service.id)
+    if block and block.back and is_open and (found := _first(WHEN_BLOCKED, case, block.why)):
+        return found
+    if mark is None or is_tried_alone(current, service.id) or _may_go_on(case):
+        return None
+    stuck = Rollback(mark.why) if target.suspect_for(service.id) in (None, current) else None
+    return _first(WHEN_QUARANTINED, case, mark.why) or stuck
+
+
+def _first(rules: _Rules, case: _Case, why: str) -> Rollback | None:
+    for rule in rules:
+        found = rule(case)
+        if isinstance(found, SecretVersion):
+            baseline = _baseline(case)
+            return Rollback(why, found, baseline if ids_of(baseline) == {found.id} else None)
+        if found is not None:
+            return Rollback(why, restore=found)
+    return None
+
+
+def _may_go_on(case: _Case) -> bool:
+    """Return whether it has a newer version to go to, or is back from an operator's rollback."""
+    newest = _newest_allowed(case)
+    newer = newest is not None and newest.order >= case.current.order and not newest.withdrawn
+    return newer or newest == case.current
+
+
+def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
+    """Return whether a suspect has its one try just now; any write would replace that update."""
+    mark = version.aside_for(service_id)
+    return bool(mark and mark.by == By.SUSPECT and mark.tried and version.open_record(service_id))
+
+
+def no_target_message(service: Service, target: Target, current: SecretVersion, why: str) -> str:
+    """Explain that a service cannot leave its version."""
+    message = f"{current.docker_name} is set aside ({why}), and there is no other version"
+    for version in target.mirrors:
+        mark = version.asides.get(service.id)
+        if version != current and mark and mark.by != By.OPERATOR:
+            message += f" that works: {service.name} failed on {version.docker_name} ({mark.why})"
+            break
+    return f"{message}; {undo_advice(target, service.id)}".removesuffix("; ")
+
+
+def undo_advice(target: Target, service_id: str) -> str:
+    """Return the commands that undo an operator's rollback; empty if there was none."""
+    name = target.secret.name
+    for version in target.mirrors:
+        mark = version.asides.get(service_id)
+        if version.rolled_back or (mark and mark.by == By.OPERATOR):
+            if version.id in target.ended:
+                return f"`vault-bridge rotate {name}` makes a new credential"
+            return (
+                f"`vault-bridge resume {name}` lets it have {version.docker_name} again,"
+                f" `vault-bridge rollback {name} --to N` another version"
+            )
+    return ""

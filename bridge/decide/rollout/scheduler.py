@@ -1,0 +1,148 @@
+"""Orders the admitted updates, and sends as many as ``max_in_flight`` allows (I7)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.decide.backoffs import backoff_of, trying_again
+from bridge.decide.context import Context
+from bridge.decide.rollout.records import write_ahead
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.waves import waves_for
+from bridge.decide.services.observed import is_own
+from bridge.model.configuration.desired import wave_of
+from bridge.model.cycle.actions import Chain, RollService, rolled_service
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.service import PAUSED
+
+LONGEST_ELECTION = 20.0
+"""Seconds for which a write whose answer was lost may yet be carried out (seen: 10 to 16)."""
+
+
+def schedule(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
+    """Return the updates that are sent now, each after its records, and hold the others."""
+    placed = _in_flight(rollouts, context)
+    most = context.rollout.most_in_flight(sum(map(_is_concerned, rollouts)))
+    own, earlier = _own_turn(rollouts, context)
+    refused = set(map(rolled_service, context.memory.backoffs))
+    awaited = ", ".join(
+        r.service.name for r in earlier if r is not own and r.service.id not in refused
+    )
+    chains: list[Chain] = []
+    first = set(earlier)
+    for rollout in sorted((r for r in rollouts if r.ready), key=lambda r: _rank(r, first)):
+        why = _no_place(rollout, placed, most)
+        if rollout is own and awaited:
+            why = f"it is the bridge's own service, and comes after {awaited}"
+        if why:
+            rollout.defer(b.held(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready)
+        elif chain := _update(rollout):
+            chains.append(chain)
+            placed.add(rollout.service.id)
+    return tuple(chains)
+
+
+def _in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
+    """Count also a failure until it is written, and an update whose answer was lost (I13)."""
+    lost = ((key, b.until) for key, b in context.memory.backoffs.items() if b.unknown)
+    sent = {rolled_service(key) for key, until in lost if context.now < until + LONGEST_ELECTION}
+    return {
+        r.service.id
+        for r in rollouts
+        if r.status.in_flight or (r.status.changes and r.verdict_pending) or r.service.id in sent
+    }
+
+
+def _is_concerned(rollout: ServiceRollout) -> bool:
+    return any(
+        b.swap or (b.wanted and not (b.wanted.good or b.wanted.untried(rollout.service.id)))
+        for b in rollout.bindings.values()
+    )
+
+
+def _own_turn(
+    rollouts: Sequence[ServiceRollout], context: Context
+) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
+    """Return the bridge's own service if it is to move forward, and the rollouts as old as its own.
+
+    It follows those, since its successor may not lead at once. Later ones do not keep it waiting.
+    """
+    own = next((r for r in rollouts if r.ready and is_own(r.service, context)), None)
+    if own is None or own.rolls_back:
+        return None, []
+    since = max(binding.wanted.created for binding in own.ready if binding.wanted)
+    return own, [rollout for rollout in rollouts if _was_due(rollout, since)]
+
+
+def _was_due(rollout: ServiceRollout, at: float) -> bool:
+    versions = [change.version for change in rollout.status.changes if rollout.status.in_flight]
+    versions += [binding.wanted for binding in rollout.ready if binding.wanted]
+    return any(version.created <= at for version in versions)
+
+
+def _rank(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[bool, bool, int, bool]:
+    """Prefer rollbacks, earlier waves, and services that lack tasks: this may be their cure."""
+    orders = (waves_for(b.target.secret, rollout.context.desired) for b in rollout.ready)
+    wave = min(wave_of(rollout.service.name, waves) for waves in orders)
+    return not rollout.rolls_back, rollout not in first, wave, not rollout.status.lacks_tasks
+
+
+def _no_place(rollout: ServiceRollout, placed: set[str], most: int) -> str:
+    """Return why a service must wait for a place; empty if it need not.
+
+    A rollback that leaves the service short of tasks waits for nobody. That, or a blocked update
+    that starts after all, can exceed the limit; then nothing newer is sent.
+    """
+    message = f"it is not its turn: max_in_flight is {most}"
+    if rollout.service.id in placed:
+        crowded = len(placed) > most and not rollout.rolls_back
+        return f"{message}, and {len(placed)} services are under way" if crowded else ""
+    at_once = rollout.rolls_back and rollout.status.lacks_tasks
+    return message if len(placed) >= most and not at_once else ""
+
+
+def _update(rollout: ServiceRollout) -> Chain:
+    """Return one update for all that is ready; nothing while an earlier try is backed off."""
+    service, (reason, why) = rollout.service, _reason(rollout)
+    if service.update in PAUSED and not rollout.status.changes:
+        why += f"; that ends the pause of an update that is not ours ({service.update_message})"
+    action = RollService(
+        service_id=service.id,
+        service_name=service.name,
+        template=service.template,
+        swaps=tuple(binding.swap for binding in rollout.ready if binding.swap),
+        reason=reason,
+        why=why,
+    )
+    if backoff := backoff_of(action, rollout.context):
+        rollout.hold(trying_again(rollout.ready[0].name, service.name, backoff))
+        return ()
+    verb = "is being rolled back" if rollout.rolls_back else "is being rolled"
+    for swap in action.swaps:
+        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {swap.to_name}")
+    return (*write_ahead(rollout), action)
+
+
+def _reason(rollout: ServiceRollout) -> tuple[Reason, str]:
+    ready = rollout.ready
+    if rollout.rolls_back:
+        blocked = any(b.current and b.current.block_for(rollout.service.id) for b in ready)
+        what = "cannot be started" if blocked else "is set aside"
+        return Reason.GOING_BACK, f"what it was rolled to {what}: {ready[0].back}"
+    if ready[0].alone:
+        return Reason.TRIED_ALONE, "it failed together with another version, and is tried alone"
+    return _reason_forward(rollout)
+
+
+def _reason_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
+    service_id = rollout.service.id
+    moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
+    if not moves:
+        return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
+    if any(new.rolled(service_id) for _, new in moves):
+        if asked := next(filter(None, (new.asked_of(service_id) for _, new in moves)), None):
+            return Reason.WISHED, f"an operator asked for it by `{asked.do}`"
+        return Reason.DRIFTED, "it was moved away from the newest version"
+    if all(old and old.identity == new.identity for old, new in moves):
+        return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"
+    return Reason.NEW_VERSION, "a newer version is mirrored"

@@ -1,0 +1,125 @@
+"""One service during one decision: what the rules read, and where they collect their results."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from bridge.decide.context import Context
+from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.services.observed import Observed
+from bridge.decide.services.progress import overdue_at
+from bridge.model.cycle.actions import Annotate, WakeUpdater
+from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING, Service
+
+
+@dataclass(kw_only=True, slots=True, eq=False)
+class ServiceRollout:
+    """Filled within ``move_services``; the plan gets only immutable values from it.
+
+    Attributes:
+        bindings, conditions: By the secret's name.
+        updating: Whether the engine is at an update, ours or not, that should end by itself.
+        reverted: Names of the secrets that Swarm or an operator was just found to have reverted.
+        ready: The changes that no rule has held so far.
+        notes: Labels to be written.
+        wake: When time alone may change the decision.
+    """
+
+    service: Service
+    bindings: Mapping[str, Binding]
+    observed: Observed
+    context: Context
+    status: RolloutStatus
+    updating: bool = False
+    reverted: set[str] = field(default_factory=set)
+    ready: list[Binding] = field(default_factory=list)
+    wake_updater: WakeUpdater | None = None
+    notes: list[Annotate] = field(default_factory=list)
+    holds: list[Hold] = field(default_factory=list)
+    notices: list[Hold] = field(default_factory=list)
+    wake: list[float] = field(default_factory=list)
+    conditions: dict[str, ServiceCondition] = field(default_factory=dict)
+
+    @property
+    def versions(self) -> list[SecretVersion]:
+        """The versions in its spec."""
+        return [binding.current for binding in self.bindings.values() if binding.current]
+
+    @property
+    def moving(self) -> bool:
+        """Whether tasks are being replaced, or bake."""
+        baking = bool(self.status.changes) and self.status.baked_at is not None
+        return self.status.in_flight or self.updating or baking
+
+    @property
+    def baked(self) -> bool:
+        """Whether its present tasks have converged and baked."""
+        return self.status.baked_at is not None and self.status.baked_at <= self.context.now
+
+    @property
+    def unhealthy(self) -> bool:
+        """Whether it lacks tasks although nobody updates it."""
+        excused = self.status.changes or self.service.reruns or self.service.update in MOVING
+        return self.status.lacks_tasks and not excused
+
+    @property
+    def reruns(self) -> bool:
+        """Whether it is left alone as a job. A server that exits with 0 in a rollout is none."""
+        return self.service.reruns and not (self.service.completed and self.status.changes)
+
+    @property
+    def verdict_pending(self) -> bool:
+        """Whether something other than success was just found, and has yet to be written."""
+        return any(note.reason != Reason.CONVERGED for note in self.notes)
+
+    @property
+    def rolls_back(self) -> bool:
+        """Whether its next update is a rollback."""
+        return any(binding.back for binding in self.ready)
+
+    @property
+    def overdue_at(self) -> float:
+        """When the engine's latest update is no longer expected to end by itself."""
+        return overdue_at(self.service, self.context.memory, self.context.rollout, self.context.now)
+
+    @property
+    def decision(self) -> Decision:
+        """Everything that was decided about it, except its update."""
+        chains, holds = one_by_one(*self.notes, self.wake_updater), tuple(self.holds)
+        wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
+        return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
+
+    def report(self, secret: str, state: State, reason: Reason, message: str = "") -> None:
+        """Set the condition of one secret; the latest call counts."""
+        current = self.bindings[secret].current
+        version = current.identity.version if current else None
+        self.conditions[secret] = ServiceCondition(
+            name=self.service.name, version=version, state=state, reason=reason, message=message
+        )
+
+    def hold(self, hold: Hold) -> None:
+        """Add a hold and report it, unless a failure leaves the service short of tasks."""
+        self.holds.append(hold)
+        if not (self.status.lacks_tasks and self.conditions[hold.secret].state == State.DEGRADED):
+            state = State.ROLLING if hold.waits else State.HELD
+            self.report(hold.secret, state, hold.reason, hold.message)
+
+    def defer(self, holds: Iterable[Hold]) -> None:
+        """Hold some of the changes that were ready."""
+        held = {hold.secret: hold for hold in holds}
+        self.ready = [binding for binding in self.ready if binding.name not in held]
+        for hold in held.values():
+            self.hold(hold)
+
+    def forces(self, binding: Binding, despite: str) -> bool:
+        """Return whether an expiring credential overrides a hold, and add the notice if so."""
+        if binding.urgent:
+            message = f"{binding.urgent}, so it is rolled though {despite}"
+            self.notices.append(binding.held(Reason.FORCED_BY_EXPIRY, message))
+        return bool(binding.urgent)

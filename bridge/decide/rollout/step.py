@@ -1,0 +1,83 @@
+"""The rollout step of a cycle: bindings, status and verdicts, admission, waves, scheduling."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from bridge.decide.context import Context
+from bridge.decide.decision import Decision, total
+from bridge.decide.rollout.admission import admit
+from bridge.decide.rollout.bindings import bindings_by_service
+from bridge.decide.rollout.file_fields import answer_fields, fields_asked
+from bridge.decide.rollout.scheduler import schedule
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.status import assess
+from bridge.decide.rollout.waves import hold_later_waves
+from bridge.decide.versions.target import Target, missing_service
+from bridge.decide.versions.unreadable import unread_service
+from bridge.model.configuration.probe import Verification
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.reasons import Reason
+from bridge.model.swarm.service import Service
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Services:
+    """What was decided about all services that have or get a secret.
+
+    Attributes:
+        rollouts: By the service's name.
+        users: The services of each secret, by its name.
+    """
+
+    decision: Decision
+    rollouts: Mapping[str, RolloutStatus]
+    users: Mapping[str, Sequence[ServiceRollout]]
+    verifications: tuple[Verification, ...]
+    moving: bool
+
+
+def move_services(targets: Sequence[Target], wished: frozenset[str], known: Context) -> Services:
+    """Return the status of each service, and the updates that are sent now.
+
+    Args:
+        wished: Names of the secrets for which an operator's command is carried out in this cycle.
+    """
+    fields = fields_asked(targets, known)
+    at_once = frozenset(name for name, refused in fields.items() if not refused)
+    bound = bindings_by_service(targets, at_once, known)
+    rollouts = [assess(s, bound[s.id], known) for s in _in_order(known) if s.id in bound]
+    users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
+    for rollout in rollouts:
+        for name in rollout.bindings:
+            users[name].append(rollout)
+    admit(rollouts, wished, known)
+    hold_later_waves(rollouts, users, known)
+    updates = Decision(chains=schedule(rollouts, known))
+    general = Decision(holds=tuple(_missing(known))) + answer_fields(fields, users, known.swarm)
+    return Services(
+        # Verdicts precede updates: after a crash in between, no place in flight is taken twice.
+        decision=total((general, *(rollout.decision for rollout in rollouts), updates)),
+        rollouts={rollout.service.name: rollout.status for rollout in rollouts},
+        users=users,
+        verifications=tuple(filter(None, (r.observed.verification for r in rollouts))),
+        moving=any(rollout.moving for rollout in rollouts),
+    )
+
+
+def _in_order(context: Context) -> list[Service]:
+    """Return the services in the configuration's order, then all others by name."""
+    by_name = context.swarm.service_by_name
+    listed = (mapping.service for secret in context.desired.secrets for mapping in secret.services)
+    return [by_name[name] for name in dict.fromkeys((*listed, *sorted(by_name))) if name in by_name]
+
+
+def _missing(context: Context) -> Iterator[Hold]:
+    swarm, reason = context.swarm, Reason.SERVICE_MISSING
+    for secret in context.desired.secrets:
+        for name in (m.service for m in secret.services if m.service not in swarm.service_by_name):
+            message = missing_service(name, secret, swarm, context.instance)
+            missing = Hold(secret=secret.name, reason=reason, message=message, service=name)
+            yield unread_service(secret.name, name, swarm) or missing

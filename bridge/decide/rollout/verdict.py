@@ -1,0 +1,242 @@
+"""The verdict on a failed rollout, whether the bridge saw it fail or Swarm rolled it back."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from bridge.decide.rollout import records
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.hung import ended_with_its_node
+from bridge.decide.services.progress import last_error
+from bridge.decide.services.unstarted import Hindrance, reason_of, swarmed_back
+from bridge.model.cycle.rollout import SecretChange
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import By
+from bridge.model.stored.requests import pause_of
+from bridge.model.stored.secret_version import SecretVersion
+
+
+class Blameless(Enum):
+    """The verdicts that say nothing against a version; the others are those of ``By``."""
+
+    NODE_LOST = auto()
+    NEVER_STARTED = auto()
+    TEMPLATE_CHANGED = auto()
+    BYSTANDER = auto()
+    PROVEN = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """A failed update.
+
+    Attributes:
+        reverted: Whether Swarm has rolled it back already.
+        start_error: The engine's error, if it did so for a task whose process never started.
+    """
+
+    rollout: ServiceRollout
+    changes: Sequence[SecretChange]
+    why: str
+    reverted: bool = False
+    start_error: str = ""
+
+
+def _node_lost(failure: Failure, _: SecretVersion) -> bool:
+    service, observed = failure.rollout.service, failure.rollout.observed
+    return failure.reverted and ended_with_its_node(service, observed.tasks, observed.watch.lost)
+
+
+def _never_started(failure: Failure, _: SecretVersion) -> bool:
+    return bool(failure.start_error)
+
+
+def _template_changed(failure: Failure, _: SecretVersion) -> bool:
+    service = failure.rollout.service
+    return not (failure.reverted or all(change.is_intact(service) for change in failure.changes))
+
+
+def _proven(failure: Failure, version: SecretVersion) -> bool:
+    return version.is_proved_for(failure.rollout.service.id)
+
+
+def _reverted_with_a_candidate(failure: Failure, version: SecretVersion) -> bool:
+    return failure.reverted and _proven(failure, version) and _other_candidate(failure, version)
+
+
+def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
+    """Match if it replaced a version that never baked, while another secret waits.
+
+    That secret may be the cause although its version is good: a value can fail after ``bake``.
+    """
+    rollout, service_id = failure.rollout, failure.rollout.service.id
+    mark = version.asides.get(service_id)
+    if mark and (mark.tried or mark.by != By.SUSPECT):
+        return False  # one try alone, and no more (I11)
+    versions = rollout.bindings[version.secret].target.mirrors
+    never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
+    waiting = (name for name, b in rollout.bindings.items() if b.swap and name != version.secret)
+    return never_baked and any(not pause_of(rollout.context.swarm.pauses, n) for n in waiting)
+
+
+def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:
+    return any(change.record.unhealthy for change in failure.changes)
+
+
+def _tried_alone(failure: Failure, version: SecretVersion) -> bool:
+    mark = version.asides.get(failure.rollout.service.id)
+    return mark is not None and mark.tried
+
+
+def _other_candidate(failure: Failure, version: SecretVersion) -> bool:
+    others = (change.version for change in failure.changes if change.version.id != version.id)
+    return not all(_proven(failure, other) for other in others)
+
+
+def _doubtful_version_in_spec(failure: Failure, version: SecretVersion) -> bool:
+    """Match if another version of the service has failed there, or has yet to bake.
+
+    The credential that it was rolled back to may have expired. What a stack deploy brought has no
+    record; if that is of the same secret, the failed tasks did not have it.
+    """
+    service_id = failure.rollout.service.id
+    for other in (each for each in failure.rollout.versions if each.id != version.id):
+        record = other.open_record(service_id)
+        involved = record or other.secret != version.secret
+        unbaked = involved and not (_proven(failure, other) or other.rolled(service_id))
+        if unbaked or (record and record.back) or service_id in other.asides:
+            return True
+    return False
+
+
+RULES: Sequence[tuple[Callable[[Failure, SecretVersion], bool], Blameless | By]] = (
+    (_node_lost, Blameless.NODE_LOST),
+    (_never_started, Blameless.NEVER_STARTED),
+    (_template_changed, Blameless.TEMPLATE_CHANGED),
+    (_reverted_with_a_candidate, Blameless.BYSTANDER),
+    (_proven, Blameless.PROVEN),
+    (_cure_may_be_waiting, By.SUSPECT),
+    (_unhealthy_before, By.SERVICE),
+    (_tried_alone, By.FAILURE),
+    (_other_candidate, By.SUSPECT),
+    (_doubtful_version_in_spec, By.SUSPECT),
+)
+
+
+def verdict(failure: Failure, version: SecretVersion) -> Blameless | By:
+    """Return the verdict of the first rule that matches; if none does, the version has failed."""
+    return next((found for matches, found in RULES if matches(failure, version)), By.FAILURE)
+
+
+def judge(failure: Failure) -> None:
+    """Record and report the verdict on each version of a failed update."""
+    rollout, service = failure.rollout, failure.rollout.service
+    verdicts = [(verdict(failure, change.version), change) for change in failure.changes]
+    # Blame is written last: after a crash in between, a bystander would seem to have failed alone.
+    for found, change in sorted(verdicts, key=lambda pair: isinstance(pair[0], By)):
+        version = change.version
+        binding = rollout.bindings[version.secret]
+        if failure.reverted and found != Blameless.NODE_LOST:
+            rollout.reverted.add(binding.name)
+        match found:
+            case Blameless.NODE_LOST:
+                why = f"Swarm rolled {service.name} back for a task that was lost with its node"
+                records.start_over(rollout, version, Reason.NODE_LOST, why)
+            case Blameless.BYSTANDER:
+                why = f"Swarm rolled {service.name} back for another version, and this one comes"
+                records.start_over(rollout, version, Reason.SUPERSEDED, f"{why} again")
+            case Blameless.NEVER_STARTED:
+                reason, remedy = reason_of(service, failure.start_error)
+                why = f"Swarm rolled the service back ({failure.start_error}): {remedy}"
+                records.block(rollout, version, Hindrance(reason, why), back=True)
+                rollout.hold(binding.held(reason, why))
+            case Blameless.TEMPLATE_CHANGED:
+                why = f"somebody else changed {service.name} during its roll ({failure.why})"
+                rollout.hold(binding.held(Reason.CHANGED_MEANWHILE, why))
+            case Blameless.PROVEN:
+                _blame_service(failure, change)
+            case _:
+                _quarantine(failure, version, found)
+
+
+def _quarantine(failure: Failure, version: SecretVersion, by: By) -> None:
+    rollout, why = failure.rollout, failure.why
+    why += "; the service was unhealthy before" if _unhealthy_before(failure, version) else ""
+    rollout.report(version.secret, State.DEGRADED, records.REASONS[by], why)
+    everywhere = rollout.context.rollout.all_go_back and by == By.FAILURE
+    mark = version.asides.get("" if everywhere else rollout.service.id)
+    if mark is None or mark.by != by:
+        records.quarantine(rollout, version, by, why, everywhere=everywhere)
+
+
+def _blame_service(failure: Failure, change: SecretChange) -> None:
+    """Leave the service on a proven version, unless Swarm reverted it or an operator chose it."""
+    rollout, service, version = failure.rollout, failure.rollout.service, change.version
+    if not failure.reverted:
+        advice = (
+            f"; they are the first ones of {service.name} on {version.docker_name}, which works on"
+            f" others: if it is the cause, `vault-bridge rollback {version.secret}` leads all"
+            " services back"
+        )
+        text = failure.why + (advice if change.record.untried else "")
+        rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, text)
+        acquit_newer(rollout, version, failure.why)
+    before = rollout.bindings[version.secret].target.before_rollback(service.id)
+    if failure.reverted or (before and version.order < before.order):
+        records.quarantine(rollout, version, By.SERVICE, failure.why)
+
+
+def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -> None:
+    """Take the blame off newer versions, since the service fails on a proven one too."""
+    for version in rollout.bindings[proven.secret].target.mirrors:
+        mark = version.asides.get(rollout.service.id)
+        if mark and (mark.by == By.FAILURE or mark.tried) and proven.order < version.order:
+            why = f"{mark.why}; the service fails on {proven.docker_name} too: {failure}"
+            records.quarantine(rollout, version, By.SERVICE, why)
+
+
+def judge_swarm_rollback(rollout: ServiceRollout) -> None:
+    """Judge what Swarm rolled back by itself; without a mark it would be rolled out again."""
+    service, tasks = rollout.service, rollout.observed.tasks
+    changes = [c for c in _left(rollout) if not c.record.done and c.was_sent(service)]
+    if changes:
+        ids = frozenset(change.version.id for change in changes)
+        why = f"Swarm rolled the service back ({service.update_message})"
+        why += f"; a task reported: {error}" if (error := last_error(tasks, ids)) else ""
+        judge(Failure(rollout, changes, why, reverted=True, start_error=swarmed_back(tasks, ids)))
+
+
+def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
+    """Take ``docker service rollback`` as an instruction, which a second one withdraws.
+
+    It is none if it leads to an ended credential or a newer version, or undoes the repair of a
+    stack deploy: the PreviousSpec is whatever the last write replaced.
+    """
+    for version in rollout.versions:
+        mark = version.asides.get(rollout.service.id)
+        if mark and mark.by == By.OPERATOR and version.id not in previous:
+            records.release(rollout, version)
+            rollout.reverted.add(version.secret)
+    for change in _left(rollout):
+        left, binding = change.version, rollout.bindings[change.version.secret]
+        now, target = binding.current, binding.target
+        ended = now and now.id in target.ended
+        newer = now and now in target.mirrors and left.order < now.order
+        if left.id in previous and not (ended or newer or change.record.repairs):
+            why = "an operator rolled the service back"
+            records.quarantine(rollout, left, By.OPERATOR, why)
+            rollout.hold(binding.held(Reason.SET_ASIDE, f"{left.docker_name}: {why}"))
+            rollout.reverted.add(left.secret)
+
+
+def _left(rollout: ServiceRollout) -> list[SecretChange]:
+    """Return the recorded rollouts to versions that left the spec and have no verdict."""
+    service, found = rollout.service, []
+    for version in (v for binding in rollout.bindings.values() for v in binding.target.mirrors):
+        record, mark = version.records.get(service.id), version.aside_for(service.id)
+        judged = version.block_for(service.id) or (mark and not mark.tried)
+        if record and not judged and version.id not in service.secret_ids:
+            found.append(SecretChange(version, record))
+    return found

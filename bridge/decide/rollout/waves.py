@@ -1,0 +1,100 @@
+"""Waves: a candidate reaches a wave once all services of the earlier ones have baked on it.
+
+Jobs, missing services and those without the secret hold up nothing. The bridge's own service comes
+last, whatever wave names it. Each secret has its own order, and an expiring credential ignores it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.observed import is_own
+from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
+from bridge.model.cycle.actions import rolled_service
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
+
+
+class _Front(NamedTuple):
+    """The first wave that a version has not passed, and whether that goes on by itself."""
+
+    wave: int
+    waits: bool
+    why: str
+
+
+def waves_for(secret: DesiredSecret, desired: Desired) -> Waves:
+    """Return the waves in which a secret's services get a version."""
+    return desired.rollout.waves if secret.waves is None else secret.waves
+
+
+def hold_later_waves(
+    rollouts: Sequence[ServiceRollout],
+    users: Mapping[str, Sequence[ServiceRollout]],
+    context: Context,
+) -> None:
+    """Hold what has to wait for earlier waves; ``users`` are the services of each secret."""
+    refused = {rolled_service(key) for key, b in context.memory.backoffs.items() if not b.passes}
+    due = {v.id: (v, waves) for rollout in rollouts for _, v, waves in _in_waves(rollout)}
+    fronts = {v.id: _front(v, waves, users[v.secret], refused) for v, waves in due.values()}
+    for rollout in rollouts if fronts else ():
+        rollout.defer(_holds(rollout, fronts))
+
+
+def _in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, SecretVersion, Waves]]:
+    for binding in rollout.ready:
+        version = binding.candidate
+        if version and version != binding.current and not version.rolled(rollout.service.id):
+            waves = waves_for(binding.target.secret, rollout.context.desired)
+            approval = rollout.context.swarm.approvals.get(binding.name)
+            skipped = approval and approval.all_waves and approval.covers(version.identity)
+            if waves and not skipped:
+                yield binding, version, waves
+
+
+def _holds(rollout: ServiceRollout, fronts: Mapping[str, _Front | None]) -> Iterator[Hold]:
+    last = is_own(rollout.service, rollout.context)
+    for binding, version, waves in _in_waves(rollout):
+        front, wave = fronts[version.id], wave_of(rollout.service.name, waves)
+        if front and (last or wave > front.wave) and not rollout.forces(binding, front.why):
+            yield binding.held(Reason.WAITING_FOR_WAVE, front.why, waits=front.waits)
+
+
+def _front(
+    version: SecretVersion, waves: Waves, users: Sequence[ServiceRollout], refused: set[str]
+) -> _Front | None:
+    name = version.secret
+    lacking = [(wave_of(r.service.name, waves), r) for r in users if not _has_passed(r, version)]
+    if not lacking:
+        return None
+    first = min(wave for wave, _ in lacking)
+    there = [rollout for wave, rollout in lacking if wave == first]
+    stuck = [r for r in there if r.service.id in refused or not _goes_on(r, name)]
+    more = f" and {len(there) - 1} more" if len(there) > 1 else ""
+    why = f"{version.docker_name} has yet to be good for {(stuck or there)[0].service.name}{more}"
+    if stuck:
+        condition = stuck[0].conditions[name]
+        trouble = f"{condition.reason}: {condition.message}".removesuffix(": ")
+        why += f" ({trouble}); `vault-bridge approve {name} --all-waves` lets the others go on"
+    return _Front(first, not stuck, why)
+
+
+def _has_passed(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    if rollout.reruns or is_own(service, rollout.context):
+        return True
+    if service.torn or version.open_record(service.id) or version.aside_for(service.id):
+        return False
+    if version.id in service.secret_ids:
+        return rollout.baked or (version.rolled(service.id) and not rollout.unhealthy)
+    return version.rolled(service.id)
+
+
+def _goes_on(rollout: ServiceRollout, name: str) -> bool:
+    rolling = rollout.conditions[name].state == State.ROLLING
+    return rolling or any(binding.name == name for binding in rollout.ready)
