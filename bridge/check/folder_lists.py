@@ -13,13 +13,13 @@ from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
 from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import PathList, Unreadable, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS
 from bridge.observe.vault.pace import Load, pace_of
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import Units

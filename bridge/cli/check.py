@@ -52,7 +52,7 @@ def findings_of(
 
     found = check_all(configuration.desired, configuration.settings, time.time(), values=values)
     source = read_whole(options.config)
-    return [_placed(finding, source) for finding in (*found, *stack_findings(options))]
+    return [_placed(finding, source) for finding in (*found, *stack_findings(options.config))]
 
 
 def _placed(finding: Finding, source: YamlSource) -> Finding:

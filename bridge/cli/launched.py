@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import tempfile
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,7 +12,6 @@ from bridge.errors import SwarmError
 from bridge.runtime.processes import is_launched, this_container
 
 if TYPE_CHECKING:
-    from bridge.cli.shared import Options
     from bridge.model.reporting.findings import Finding
     from bridge.sidecar.engine import Engine
     from bridge.sidecar.launcher import Launcher
@@ -30,30 +28,30 @@ _DEPLOYED = _REQUESTS | {"status", "evidence"}
 _WITHOUT_LOGIN = _REQUESTS | {"policy"}
 
 
-def prepared(options: Options, command: str, given: dict[str, object]) -> Options:
-    """Return the options that a command runs with.
+def prepared(config: str, command: str, given: dict[str, object]) -> str:
+    """Return the configuration file that a command runs with.
 
     Args:
         given: The command's own options.
     """
     if command not in _EDITED | _DEPLOYED or given.get("engine") or given.get("own"):
-        return options
+        return config
     if not is_launched():
-        if command in _EDITED and os.path.ismount(options.config) and _is_in_a_task():
+        if command in _EDITED and os.path.ismount(config) and _is_in_a_task():
             say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
-        return options
+        return config
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.launcher import Launcher
 
     launcher = Launcher.of(os.environ)
     login = command not in _WITHOUT_LOGIN and not (given.get("offline") or given.get("watch"))
     with open_engine() as engine:
-        running = command in _DEPLOYED and Path(options.config) == launcher.config
+        running = command in _DEPLOYED and Path(config) == launcher.config
         if running and (deployed := _as_deployed(engine, launcher, login=login)):
-            return replace(options, config=deployed)
+            return deployed
         if login or command in _EDITED:
-            _as_edited(engine, launcher, options, login=login)
-    return options
+            _as_edited(engine, launcher, config, login=login)
+    return config
 
 
 def _is_in_a_task() -> bool:
@@ -81,13 +79,13 @@ def _as_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str:
     return str(copy)
 
 
-def _as_edited(engine: Engine, launcher: Launcher, options: Options, *, login: bool) -> None:
+def _as_edited(engine: Engine, launcher: Launcher, config: str, *, login: bool) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
 
-    deployment = Deployment(engine, launcher, options.config)
+    deployment = Deployment(engine, launcher, config)
     if deployment.deployed_content not in (None, deployment.content):
         say(
-            f"Note: the running bridge has another configuration than {options.config};"
+            f"Note: the running bridge has another configuration than {config};"
             " `vault-bridge deploy` applies it.",
             err=True,
         )
@@ -95,7 +93,7 @@ def _as_edited(engine: Engine, launcher: Launcher, options: Options, *, login: b
         install_secrets(deployment.read_secrets())
 
 
-def stack_findings(options: Options) -> list[Finding]:
+def stack_findings(config: str) -> list[Finding]:
     """Return where the configuration does not fit the launcher's stack; nothing without one."""
     if not is_launched():
         return []
@@ -105,5 +103,5 @@ def stack_findings(options: Options) -> list[Finding]:
     from bridge.sidecar.launcher import Launcher
 
     with open_engine() as engine:
-        deployment = Deployment(engine, Launcher.of(os.environ), options.config)
-        return list(check_stack(deployment, options.config))
+        deployment = Deployment(engine, Launcher.of(os.environ), config)
+        return list(check_stack(deployment, config))

@@ -212,7 +212,7 @@ class _Command(click.Command):
     def invoke(self, ctx: click.Context) -> Any:
         options: Options = ctx.obj
         options.log()
-        ctx.obj = prepared(options, str(self.name), ctx.params)
+        ctx.obj = replace(options, config=prepared(options.config, str(self.name), ctx.params))
         return super().invoke(ctx)
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

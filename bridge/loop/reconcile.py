@@ -97,7 +97,7 @@ class Reconciler:
         self._memory = Memory()
         self._reviewed: PlanFile | None = None
         self._begun: set[str] = set()
-        self._writes = BackgroundWrites(wiring.vault, wiring.work)
+        self._writes = BackgroundWrites(wiring.vault, wiring.work, wiring.lease.is_ours)
         self._applier = Applier(
             wiring.vault,
             wiring.swarm,

@@ -45,11 +45,11 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding
 from bridge.model.stored.leased import Leased
+from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.vault.view import Document
 from bridge.model.versions.identity import Identity
 from bridge.model.versions.source import Source
-from bridge.sources.folder import Apart, Folder, Unit
 from bridge.sources.validation import Mistakes
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from math import ceil, inf
 
+from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.versions.source import Source
-from bridge.sources.folder import Apart, Folder, Unit
 from bridge.sources.kinds import kind_of
 
 FEWEST = 3

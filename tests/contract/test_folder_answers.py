@@ -11,10 +11,10 @@ import pytest
 
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import KvDocument, Unreadable
 from bridge.observe.vault.read import look_at
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import units_of
 from tests.support.answers import Answers, Reply, Request, answers

@@ -10,13 +10,20 @@ nobody can log in to anything with them.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import text_of
 from bridge.model.reasons import Reason
+from bridge.model.versions.documents import NEVER_ROTATED as NEVER_ROTATED  # noqa: PLC0414
+from bridge.model.versions.documents import CredentialState as CredentialState  # noqa: PLC0414
+from bridge.model.versions.documents import Life as Life  # noqa: PLC0414
+from bridge.model.versions.documents import RoleDocument as RoleDocument  # noqa: PLC0414
+from bridge.model.versions.documents import StaticDocument as StaticDocument  # noqa: PLC0414
+from bridge.model.versions.documents import StaticRole as StaticRole  # noqa: PLC0414
+from bridge.model.versions.documents import Unknown as Unknown  # noqa: PLC0414
 from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,
@@ -136,121 +143,11 @@ def custody_meta(instance: str, secret: str) -> dict[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
-class RoleDocument:
-    """The TTLs of a dynamic role of Vault's database engine, in seconds.
-
-    Attributes:
-        default_ttl: How long a lease lives at first, and after each renewal.
-        max_ttl: How long it lives at most, however often it is renewed.
-    """
-
-    default_ttl: float
-    max_ttl: float
-
-
-NEVER_ROTATED = "0001-01-01T00:00:00Z"
-"""Stands for the ``last_vault_rotation`` that Vault omits after ``skip_import_rotation``."""
-
-
-@dataclass(frozen=True, slots=True)
-class StaticRole:
-    """A static role of Vault's database engine: one database user, whose password Vault rotates.
-
-    Attributes:
-        rotated: Vault's ``last_vault_rotation``, as Vault wrote it; or ``NEVER_ROTATED``.
-        period: Seconds after which Vault rotates it by itself; 0 where it has a schedule instead.
-        scheduled: When its ``rotation_schedule`` comes next, seconds since the epoch on this
-            machine's clock; None without one. Unlike a period, no rotation postpones that.
-    """
-
-    rotated: str
-    period: float
-    scheduled: float | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class StaticDocument:
-    """The static roles of a secret, by name."""
-
-    roles: Mapping[str, StaticRole]
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class Life:
-    """The life of a lease or token that Vault found. Times are seconds since the epoch.
-
-    They are on the clock of this machine: what Vault answers is how much time is left.
-
-    Attributes:
-        started: When it was issued.
-        ends: When it ends unless it is renewed.
-        granted: Seconds that it was given when it was issued, or by its last renewal.
-        renewed: Whether it was ever renewed.
-        period: Of a periodic token: seconds that each renewal gives it; else 0.
-        longest: Of a token: its ``explicit_max_ttl`` in seconds; 0 where it has none.
-        failed: Vault's error where it is expired and could not be revoked; else empty.
-        foreign: Of a token: whether it is no custody token of this configuration. It is never
-            touched, and the leases that belong to it end with it.
-    """
-
-    started: float
-    ends: float
-    granted: float
-    renewed: bool
-    period: float = 0.0
-    longest: float = 0.0
-    failed: str = ""
-    foreign: bool = False
-
-    def moved(self, by: float) -> Life:
-        """Return the same life on a clock that was set forward by so many seconds."""
-        return replace(self, started=self.started + by, ends=self.ends + by)
-
-
-@dataclass(frozen=True, slots=True)
 class Gone:
     """Vault does not know the lease or token: it has ended, or never was."""
 
 
-@dataclass(frozen=True, slots=True)
-class Unknown:
-    """Nothing is known of a lease or token: Vault gave no answer, or it is somebody else's.
-
-    Attributes:
-        foreign: Whether it is somebody else's, and therefore never touched.
-        ends: When a lease ends by the latest answer, unless it is renewed; 0 where there is none.
-    """
-
-    reason: Reason
-    message: str
-    foreign: bool = False
-    ends: float = 0.0
-
-    @property
-    def away(self) -> bool:
-        """Whether Vault could not be reached."""
-        return self.reason == Reason.VAULT_UNREACHABLE
-
-
 Fate = Life | Gone | Unknown
-
-
-@dataclass(frozen=True, slots=True)
-class CredentialState:
-    """The state of a credential that has no lease, as the password of a static role.
-
-    Attributes:
-        life: Its life, where it is known to be valid; else None.
-        hard_end: When Vault ends it and nothing can prevent that, seconds since the epoch; None for
-            never.
-        over: Whether Vault has ended it.
-        unknown: Why its state is not known; None where it is.
-    """
-
-    life: Life | None
-    hard_end: float | None = None
-    over: bool = False
-    unknown: Unknown | None = None
 
 
 @dataclass(frozen=True, slots=True)

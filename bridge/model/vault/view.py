@@ -5,30 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from bridge.model.reasons import VAULT_AWAY, Reason
-from bridge.model.stored.leased import GenerationView, RoleDocument, StaticDocument
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import GenerationView
+from bridge.model.versions.documents import Document as Document  # noqa: PLC0414
+from bridge.model.versions.documents import KvDocument as KvDocument  # noqa: PLC0414
+from bridge.model.versions.documents import KvVersion as KvVersion  # noqa: PLC0414
+from bridge.model.versions.documents import PathList as PathList  # noqa: PLC0414
+from bridge.model.versions.documents import Unreadable as Unreadable  # noqa: PLC0414
 from bridge.model.versions.source import Source
-
-
-@dataclass(frozen=True, slots=True)
-class KvVersion:
-    """One version of a KV v2 path, by its metadata.
-
-    Deleting hides a version's data, which ``undelete`` brings back; destroying erases it.
-
-    Attributes:
-        created: Vault's ``created_time``.
-        deletion_time: When it is deleted, seconds since the epoch; None for never. It may lie in
-            the future (``delete_version_after``): until then the version can be read.
-        destroyed: Whether its data was erased.
-        created_by: Who wrote it, in pairs of key and text: ``created_by`` of Vault 1.21, or
-            ``declared``, where the path's custom metadata has a ``created_by``.
-    """
-
-    created: str
-    deletion_time: float | None = None
-    destroyed: bool = False
-    created_by: tuple[tuple[str, str], ...] = ()
 
 
 def writer_of(created_by: Mapping[str, object]) -> str:
@@ -47,60 +31,6 @@ def writer_of(created_by: Mapping[str, object]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class KvDocument:
-    """The metadata of a KV v2 path: everything but values.
-
-    Attributes:
-        path_created: Vault's ``created_time`` of the path's metadata.
-        current: Number of the current version; 0 where none was written yet.
-        versions: The versions by number, as far back as Vault keeps them (``max_versions``).
-        annotations: The custom metadata that bridges wrote. Nothing is decided from it.
-    """
-
-    path_created: str
-    current: int
-    versions: Mapping[int, KvVersion]
-    annotations: tuple[tuple[str, str], ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class PathList:
-    """The paths below a prefix, in all of its folders. All are relative to it.
-
-    Attributes:
-        paths: In order.
-        denied: Folders that the bridge's token may not list.
-        requests: How many requests it took to list them.
-    """
-
-    paths: tuple[str, ...]
-    denied: tuple[str, ...] = ()
-    requests: int = 1
-
-
-@dataclass(frozen=True, slots=True)
-class Unreadable:
-    """The error with which reading a path or role ended.
-
-    Attributes:
-        everywhere: Whether it concerns Vault as a whole, and not this path alone.
-        hung: Whether no answer came in time.
-        retry_after: Seconds after which Vault asks to be asked again (``Retry-After``).
-    """
-
-    reason: Reason
-    message: str
-    everywhere: bool = False
-    hung: bool = False
-    retry_after: float = 0.0
-
-    @property
-    def away(self) -> bool:
-        """Whether Vault could not be asked, so that nothing is known about the path."""
-        return self.reason in _NOT_ASKED
-
-
-@dataclass(frozen=True, slots=True)
 class Unusable(Unreadable):
     """Why Vault's current version cannot be used.
 
@@ -111,11 +41,7 @@ class Unusable(Unreadable):
     version: int | None = None
 
 
-_NOT_ASKED = VAULT_AWAY | {Reason.LOOKING_AGAIN}
-
 NOT_YET = Unreadable(Reason.LOOKING_AGAIN, "Vault has yet to be asked for it")
-
-Document = KvDocument | RoleDocument | StaticDocument | PathList
 
 
 def version_of(why: Unreadable) -> int | None:

@@ -1,4 +1,4 @@
-"""Where the content of a secret comes from: the pure half of a kind of source.
+"""Where the content of a secret comes from, and the identity of each version of it.
 
 A kind has a folder in ``bridge.sources``. Its noun, a frozen dataclass, is a ``Source``: it tells
 decisions what they need to know of the kind, and nothing of how Vault is spoken to. There are two
@@ -13,14 +13,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import total_ordering
+from typing import Any, ClassVar, Protocol
 
-if TYPE_CHECKING:
-    from bridge.model.reasons import Reason
-    from bridge.model.stored.leased import CredentialState, Leased
-    from bridge.model.stored.secret_version import SecretVersion
-    from bridge.model.vault.view import Document, Unreadable
-    from bridge.model.versions.identity import Identity
+from bridge.model.reasons import Reason
+from bridge.model.text.times import instant
+from bridge.model.versions.documents import CredentialState, Document, Unreadable
 
 _KINDS: list[type[Source]] = []
 
@@ -28,6 +28,28 @@ _KINDS: list[type[Source]] = []
 def _path(kind: type[Source]) -> tuple[str, str]:
     """Return where a kind is defined: two kinds may call their sources by one name."""
     return kind.__module__, kind.__qualname__
+
+
+class StoredLease(Protocol):
+    """What a source needs of ``Leased``."""
+
+    @property
+    def role(self) -> str: ...  # noqa: D102
+    @property
+    def lease(self) -> str: ...  # noqa: D102
+
+
+class StoredVersion(Protocol):
+    """What a source needs of a ``SecretVersion``."""
+
+    @property
+    def docker_name(self) -> str: ...  # noqa: D102
+    @property
+    def identity(self) -> Identity: ...  # noqa: D102
+    @property
+    def outlived(self) -> bool: ...  # noqa: D102
+    @property
+    def leased(self) -> StoredLease | None: ...  # noqa: D102
 
 
 class Source(ABC):
@@ -114,7 +136,7 @@ class Source(ABC):
         return False
 
     def inferred(
-        self, mirrors: Sequence[SecretVersion], refused: Identity | None
+        self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return what Vault has if nothing changed there since it was mirrored.
 
@@ -140,14 +162,14 @@ class Source(ABC):
         """Name of the role whose leases these are; empty where it has none of its own."""
         return ""
 
-    def lease_role(self, leased: Leased) -> Source | None:
+    def lease_role(self, leased: StoredLease) -> Source | None:
         """Return whose lease a Docker secret's labels name; None where it is not one to touch."""
         prefix = self.lease_prefix
         return self if prefix and leased.lease.startswith(prefix) else None
 
     def state_of(
         self,
-        mirror: SecretVersion,
+        mirror: StoredVersion,
         document: Document | Unreadable | None,
         started: float,
         *,
@@ -172,7 +194,7 @@ class Source(ABC):
         """Why no version of it is ever recreated; empty where each can be."""
         return ""
 
-    def vanished(self, docker_name: str, leased: Leased | None) -> str:
+    def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Return what happened where a credential is over that the bridge did not end."""
         del leased
         return f"the lease of {docker_name} was revoked in Vault, or expired"
@@ -193,7 +215,7 @@ class Source(ABC):
         return False
 
     def next_role(
-        self, newest: Leased | None, in_use: Leased | None, *, vanished: bool
+        self, newest: StoredLease | None, in_use: StoredLease | None, *, vanished: bool
     ) -> tuple[str, bool]:
         """Return which of its roles the next generation is of, and whether that is rotated first.
 
@@ -248,3 +270,58 @@ def source_from(label: Mapping[str, Any]) -> Source:
         if found is not None:
             return found
     raise KeyError("kind")
+
+
+@total_ordering
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """One version of one life of a KV v2 path, or one generation of a role's credential.
+
+    A path has a new life each time that its metadata was deleted, and counts from 1 again. So a
+    name does not identify content (I12). "Newer" orders by the life first, then by the number.
+
+    Attributes:
+        path_created: Vault's ``created_time`` of the key, as Vault wrote it; ``ONE_LIFE`` for a
+            generation, since a role does not start again.
+        version: The KV v2 version number, or that of the generation; ``BY_HAND`` for an adopted
+            Docker secret that equals no version of Vault.
+        created: Vault's ``created_time`` of the version, or of a generation ``issue_time`` of its
+            lease or ``last_vault_rotation`` of its static role, as Vault wrote it.
+    """
+
+    source: Source
+    path_created: str
+    version: int
+    created: str
+
+    def __lt__(self, other: Identity) -> bool:
+        return self.order < other.order
+
+    @property
+    def by_hand(self) -> bool:
+        """Whether somebody made it by hand, and Vault does not have it: it is kept nowhere else."""
+        return self.version == BY_HAND
+
+    @property
+    def order(self) -> tuple[int, int, int]:
+        """The sort key; a restored snapshot may give one number twice, hence ``created``."""
+        return instant(self.path_created), self.version, instant(self.created)
+
+
+ONE_LIFE = "1970-01-01T00:00:00Z"
+"""The ``path_created`` of every generation: a role has one life."""
+
+BY_HAND = 0
+"""The number of what was made by hand. Vault and the bridge count from 1."""
+
+
+def made_by_hand(source: Source, created: float) -> Identity:
+    """Return the identity of an adopted Docker secret that Vault has no version of.
+
+    It is older than every version of its source, and among those made by hand the later is newer.
+
+    Args:
+        created: When the engine made it, seconds since the epoch.
+    """
+    exact = datetime.fromtimestamp(created, UTC).isoformat(timespec="microseconds")
+    return Identity(source, ONE_LIFE, BY_HAND, exact.replace("+00:00", "Z"))

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.model.configuration.settings import Settings
+from bridge.model.vault.folder import Unit
 from bridge.model.versions.source import Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
@@ -20,7 +21,6 @@ from bridge.observe.vault.schedule import (
     with_lists,
 )
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.folder import Unit
 from bridge.sources.static.source import StaticRoles
 
 QUIET_RPS = 2.0

@@ -12,11 +12,11 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Fate, GenerationView, Gone, Life, Unknown, custody_meta
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import Document, Unreadable, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.vault.cache import VaultAnswers
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import Units
 

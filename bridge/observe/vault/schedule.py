@@ -15,8 +15,8 @@ import heapq
 from collections.abc import Collection, Iterable, Sequence
 
 from bridge.model.backoff import backoff_delay
+from bridge.model.vault.folder import Unit
 from bridge.model.versions.source import Source
-from bridge.sources.folder import Unit
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""

@@ -17,6 +17,7 @@ from bridge.errors import Cancelled, VaultError, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.events import Event
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import PathList, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.vault import throttle, trigger
@@ -27,7 +28,6 @@ from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import logger, where
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.units import Units
 
 FIRST_LOOK = 2.0

@@ -11,9 +11,9 @@ from urllib.parse import quote
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.text.times import instant, moment
+from bridge.model.vault.folder import Folder
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
-from bridge.sources.folder import Folder
 
 
 class WrittenMeanwhile(VaultError):

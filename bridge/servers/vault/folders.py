@@ -11,10 +11,10 @@ from typing import Any
 from urllib.parse import quote
 
 from bridge.errors import NOT_UNDERSTOOD
+from bridge.model.vault.folder import Apart, Folder, Page, Unit
 from bridge.model.vault.view import Document
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import Session
-from bridge.sources.folder import Apart, Folder, Page, Unit
 
 PAGE = 500
 """Most names in one answer. It then has about 300 kB, if each path has three versions."""

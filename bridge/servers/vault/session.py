@@ -13,10 +13,10 @@ from tenacity.wait import wait_random_exponential
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
+from bridge.model.vault.folder import Folder
 from bridge.model.versions.source import Source
 from bridge.servers.vault.http import Api, Http, HttpError, Json
 from bridge.servers.vault.login import Login
-from bridge.sources.folder import Folder
 
 READ_TRIES = 3
 _T = TypeVar("_T")

@@ -12,13 +12,13 @@ from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, KvLease
 from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.text.times import instant
+from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.vault.view import Document, KvDocument, KvVersion
 from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.folder import Apart, Folder, Unit
 from bridge.sources.kind import Kind, Together, keys_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.validation import Mistakes, mapping, of_template

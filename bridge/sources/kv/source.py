@@ -7,11 +7,9 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Leased
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.vault.view import Document, KvDocument, KvVersion, Unreadable
 from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Prefix, Source
+from bridge.model.versions.source import Prefix, Source, StoredLease, StoredVersion
 from bridge.sources.database.source import DatabaseRole
 
 
@@ -84,7 +82,7 @@ class KvPath(Source):
         return bool(same and seen and seen.created == version.created and seen.destroyed)
 
     def inferred(
-        self, mirrors: Sequence[SecretVersion], refused: Identity | None
+        self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the mirrored versions, and the one that was refused."""
         known = [m.identity for m in mirrors if not (m.outlived or m.identity.by_hand)]
@@ -100,7 +98,7 @@ class KvPath(Source):
         }
         return KvDocument(newest.path_created, newest.version, versions)
 
-    def lease_role(self, leased: Leased) -> Source | None:
+    def lease_role(self, leased: StoredLease) -> Source | None:
         """Return the role of the lease that a version contains.
 
         It was compared with the configured role when the version was mirrored.

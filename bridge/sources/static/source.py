@@ -9,17 +9,15 @@ from typing import Any, ClassVar
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import (
     CredentialState,
-    Leased,
     Life,
     StaticDocument,
     StaticRole,
     Unknown,
 )
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
 from bridge.model.vault.view import Document, Unreadable
 from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import RoleSet, Source
+from bridge.model.versions.source import RoleSet, Source, StoredLease, StoredVersion
 
 _NEVER = 10 * 365 * 86400.0
 """Seconds that mean "no end"."""
@@ -78,7 +76,7 @@ class StaticRoles(RoleSet):
         return cls(namespace, mount, tuple(str(role) for role in label["roles"]))
 
     def inferred(
-        self, mirrors: Sequence[SecretVersion], refused: Identity | None
+        self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the roles as they are if nobody has rotated them since they were mirrored."""
         del refused
@@ -90,7 +88,7 @@ class StaticRoles(RoleSet):
 
     def state_of(
         self,
-        mirror: SecretVersion,
+        mirror: StoredVersion,
         document: Document | Unreadable | None,
         started: float,
         *,
@@ -136,7 +134,7 @@ class StaticRoles(RoleSet):
         """Why no generation is ever recreated."""
         return "a password belongs to one generation, and revoking it rotates its static role"
 
-    def vanished(self, docker_name: str, leased: Leased | None) -> str:
+    def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Return what happened if a password has ended that the bridge did not end."""
         role = leased.role if leased else ""
         return f"Vault has rotated the static role {role}, so {docker_name} is over"
@@ -147,7 +145,7 @@ class StaticRoles(RoleSet):
         return len(self.roles) == 1
 
     def next_role(
-        self, newest: Leased | None, in_use: Leased | None, *, vanished: bool
+        self, newest: StoredLease | None, in_use: StoredLease | None, *, vanished: bool
     ) -> tuple[str, bool]:
         """Return which static role is next, and whether Vault rotates it first.
 

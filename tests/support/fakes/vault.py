@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
+from bridge.model.vault.folder import Apart, Page, Unit
 from bridge.model.vault.view import Document
 from bridge.servers.vault.folders import Read
-from bridge.sources.folder import Apart, Page, Unit
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.leases import FakeLeases
 from tests.support.fakes.statics import FakeStatics

@@ -9,10 +9,10 @@ import pytest
 from bridge.check.folder_lists import check_folders, check_period
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
+from bridge.model.vault.folder import Apart
 from bridge.observe.vault.read import look_at_vault
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import Units
 from tests.support.builders import desired_of, wanted

@@ -10,6 +10,7 @@ import pytest
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reasons import Reason
+from bridge.model.vault.folder import Unit
 from bridge.observe.vault.pace import Load, pace_of
 from bridge.observe.vault.schedule import VaultSchedule
 from bridge.observe.vault.throttle import HALF_LIFE, Throttle
@@ -17,7 +18,6 @@ from bridge.observe.vault.trigger import Writes, named
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.folder import Unit
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import created, desired_of, wanted

@@ -6,9 +6,9 @@ from math import inf
 
 import pytest
 
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from bridge.sources.units import AGAIN, FEWEST, MOST, Units, units_of

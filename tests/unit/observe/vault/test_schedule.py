@@ -6,6 +6,7 @@ from itertools import pairwise
 
 import pytest
 
+from bridge.model.vault.folder import Unit
 from bridge.model.versions.source import Source
 from bridge.observe.vault.schedule import (
     LONGEST_PAUSE,
@@ -16,7 +17,6 @@ from bridge.observe.vault.schedule import (
     watch_period,
     with_lists,
 )
-from bridge.sources.folder import Unit
 from bridge.sources.kv.source import KvPath
 
 NOW = 1000.0

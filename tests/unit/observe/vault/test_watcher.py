@@ -11,11 +11,11 @@ import pytest
 
 from bridge.errors import Cancelled, VaultUnreachable
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.servers.vault import Vault
-from bridge.sources.folder import Apart, Unit
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import created, desired_of, wanted
 from tests.support.fakes import NoFolders
