@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import glob
+import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -91,7 +92,9 @@ def evidence(
     from bridge.evidence.chain import verify
     from bridge.evidence.reader import RecordFilter
 
-    found = _configuration(options, needed=not files)
+    # Without the configuration, neither a truncated log nor a forged signature is noticed.
+    online = not offline and os.access(options.config, os.R_OK)
+    found = _configuration(options, needed=online or not files)
     named = files or _default(found)
     with _asking(found, public_key, offline=offline) as asked:
         # The swarm comes first: a bridge that runs writes each record before its head.
@@ -190,7 +193,7 @@ def _print_records(records: Sequence[Record]) -> None:
 
 
 def _configuration(options: Options, *, needed: bool) -> Configuration | None:
-    """Return the configuration; None if there is none and files were named."""
+    """Return the configuration; None if it cannot be loaded and is not needed."""
     try:
         return options.load()
     except ConfigError:
@@ -330,7 +333,8 @@ def _asking(
     words: list[str] = []
     head = None
     if found is None or offline:
-        words.append("the end of the chain was not compared with the swarm")
+        why = "" if offline else ": no configuration was found, name it with -c"
+        words.append(f"the end of the chain was not compared with the swarm{why}")
     else:
         head, said = _head(found)
         words.append(said)
