@@ -19,6 +19,7 @@ from bridge.errors import Exit
 if TYPE_CHECKING:
     from bridge.model.configuration.desired import Desired
     from bridge.model.swarm.view import SwarmView
+    from bridge.report.setup.render import Names
     from bridge.report.setup.stack_file import Stack
 
 
@@ -111,12 +112,28 @@ def _print_names(options: Options, stack: Stack, version: str, *, env: bool) -> 
     names = current_names(desired, view)
     if stack.name or stack.services or not (env or options.as_json):
         names = names.by_key(_keys(stack, desired, view))
+    _warn_of_pending(names, view)
     if options.as_json:
         current = {name: mirror.docker_name for name, mirror in names.current.items()}
         print_json({"secrets": current, "absent": list(names.absent)})
     else:
         click.echo(variables(names) if env else override(names, version or stack.version), nl=False)
     return names.absent
+
+
+def _warn_of_pending(names: Names, view: SwarmView) -> None:
+    pending = {
+        current.docker_name
+        for current in names.current.values()
+        for other in view.mirrors_of(current.instance, current.secret)
+        if not current.good and other.id != current.id and other.id in view.services_by_secret
+    }
+    if pending:
+        say(
+            f"Not rolled out yet: {', '.join(sorted(pending))}. A deploy applies that at once,"
+            " regardless of pauses, approvals, waves and windows; see `vault-bridge status`.",
+            err=True,
+        )
 
 
 def _keys(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:

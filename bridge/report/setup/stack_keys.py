@@ -69,7 +69,7 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
     """
     stacks = {name for secret in desired.secrets for name, _ in secret.stack_keys}
     if stacks:
-        stacks |= {name for name, _, _ in _uses(desired, swarm)}
+        stacks |= {name for name, _ in _uses(desired, swarm)}
         if (stack not in stacks) if stack else len(stacks) > 1:
             raise AmbiguousKey(
                 f"the keys of the secrets depend on the stack ({', '.join(sorted(stacks))})",
@@ -80,16 +80,13 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
 
 
 def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
-    """Return the secrets for which a stack may well have another key than their name.
-
-    A file is named after its key unless it has a ``target``, so another name is a sign of that.
-    """
+    """Return the secrets whose key in a stack is unknown: the swarm does not store keys."""
     known = {(name, secret.name) for secret in desired.secrets for name, _ in secret.stack_keys}
     return sorted(
         {
             secret
-            for name, secret, target in _uses(desired, swarm)
-            if stack in {"", name} and target != secret and (name, secret) not in known
+            for name, secret in _uses(desired, swarm)
+            if stack in {"", name} and (name, secret) not in known
         }
     )
 
@@ -106,10 +103,10 @@ def _configured(desired: Desired, stack: str) -> dict[str, str]:
     return keys
 
 
-def _uses(desired: Desired, swarm: SwarmView) -> Iterator[tuple[str, str, str]]:
-    """Yield stack, secret and target for each of the bridge's files in a service of a stack."""
+def _uses(desired: Desired, swarm: SwarmView) -> Iterator[tuple[str, str]]:
+    """Yield stack and secret for each of the bridge's files in a service of a stack."""
     own = {m.id: m.secret for m in swarm.mirrors if m.instance == desired.instance}
     for service in swarm.services:
         for reference in service.references:
             if service.stack and reference.secret_id in own:
-                yield service.stack, own[reference.secret_id], reference.target
+                yield service.stack, own[reference.secret_id]

@@ -1,0 +1,20 @@
+"""`render` says where a deploy with its output would surprise."""
+
+from bridge.model.swarm.service import STACK
+
+
+def test_it_names_assumed_keys_and_versions_that_are_held_back(lab):
+    lab.secret("db", {})
+    lab.rotate("db")
+    lab.sync()
+    assert not lab.run("render").stderr
+    # As from `{source: db_v1, target: db}`, which an override of the key `db` does not change.
+    lab.service("api", replicas=0, runs=False, secrets=[(lab.name("db_v1"), lab.name("db"))])
+    lab.swarm.update_service(lab.name("api"), lambda spec: spec.update(Labels={STACK: "shop"}))
+    assumed = lab.run("render").stderr
+    assert not lab.run("render", "--env").stderr
+    lab.cli("pause")
+    lab.rotate("db")
+    lab.cli("sync", code=3)
+    held = lab.run("render", "--env").stderr
+    assert ("render COMPOSE_FILE" in assumed, lab.name("db_v2") in held) == (True, True)
