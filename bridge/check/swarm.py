@@ -21,6 +21,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.hand_made import hand_made_in_use
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import Unreadable, VaultView
@@ -72,7 +73,22 @@ def check_swarm(
     yield from check_waves(desired, view)
     yield from check_probes(asked.desired, view.service_by_name)
     yield from _check_services(_with_referrers(asked.desired, view), view, services, images, nodes)
+    yield from _check_left_behind(asked.desired, view)
     yield from check_asked(desired, asked.holds)
+
+
+def _check_left_behind(desired: Desired, view: SwarmView) -> Iterator[Finding]:
+    hand_made = hand_made_in_use(desired.secrets, view)
+    for secret in desired.secrets:
+        listed = {mapping.service for mapping in secret.services}
+        for found in hand_made.get(secret.name, ()):
+            message = (
+                f"it has the hand-made {found.name}, which no rotation replaces: list it below"
+                f" `secrets.{secret.name}.services`, or `vault-bridge adopt {secret.name}`"
+            )
+            for service in view.services_by_secret.get(found.id, ()):
+                if service.name not in listed:
+                    yield Finding(Level.WARNING, service.name, message)
 
 
 def check_asked(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:

@@ -39,6 +39,7 @@ def test_a_writable_mount_is_never_given_a_second_task(lab):
         "twice": (2, STOP_FIRST, mounts()),
         "slots": (2, STOP_FIRST, slot),
         "socket": (2, {}, mounts(Type="bind", Source="/run/app.sock")),
+        "evidence": (2, {}, mounts(Target="/var/lib/vault-bridge")),
     }
     for name, (replicas, update, mounted) in services.items():
         _service(lab, name, replicas=replicas, update=update, Mounts=mounted)
@@ -76,3 +77,14 @@ def test_unlisted_services_whose_tasks_all_stop_at_once_are_reported(lab):
     assert "with `parallelism: 0` all 2 tasks stop at once" in found["p0"]
     assert "its one task stops" in found["global"]
     assert "replica" not in found["global"]
+
+
+def test_a_service_that_stays_on_a_hand_made_version_is_reported(lab):
+    lab.swarm.call("POST", "/secrets/create", {"Name": lab.name("db_v1"), "Data": "b2xk"})
+    for name in ("listed", "forgotten"):
+        _service(lab, name, secrets=[(lab.name("db_v1"), "db")])
+    lab.secret("db", {"listed": {"target": "db"}})
+    lab.rotate("db")
+    found = _warnings(lab)
+    assert found.keys() == {"forgotten"}
+    assert lab.name("db_v1") in found["forgotten"]

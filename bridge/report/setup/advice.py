@@ -12,6 +12,8 @@ from bridge.model.swarm.service import STACK
 
 Json = Mapping[str, Any]
 
+_EVIDENCE = "/var/lib/vault-bridge"
+
 
 def advice(
     service: Json, image: Json | None, *, looked: bool = True, tasks: int = 0
@@ -98,12 +100,13 @@ def _shared_paths(spec: Json, *placeholders: str) -> str:
     """Name the writable mounts that tasks share.
 
     An anonymous volume belongs to one task, as does a source with one of the placeholders. A socket
-    holds no data.
+    holds no data, and of several bridges only the leader writes evidence.
     """
     return ", ".join(
         mount["Target"]
         for mount in writable_mounts(spec)
         if (source := mount.get("Source")) and not source.endswith(".sock")
+        if mount["Target"] != _EVIDENCE
         if not any(placeholder in source for placeholder in placeholders)
     )
 
