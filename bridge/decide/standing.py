@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from bridge.decide.services.changed import changed_at
+from bridge.decide.rollout.records import changed_at
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.stored.history import VersionHistory
