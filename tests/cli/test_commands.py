@@ -126,6 +126,7 @@ def test_status_in_words_and_as_json(lab: Lab) -> None:
                 "tasks_ready": 1,
                 "tasks_desired": 1,
                 "asked_by": "file",
+                "phase": "Idle",
             }
         ],
     }

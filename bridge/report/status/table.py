@@ -48,6 +48,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                         "tasks_desired": service.tasks[1] if service.tasks else None,
                         "changed": _time(service.changed),
                         "asked_by": service.asked_by,
+                        "phase": service.phase,
                     }
                     for service in condition.services
                 ],
