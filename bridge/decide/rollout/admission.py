@@ -123,7 +123,7 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
     waits = case.context.now < rollout.overdue_at
     by_swarm = service.update in ROLLED_BACK and service.previous is None
     ours = any(
-        c.is_intact(service) for c in rollout.status.changes if c.version.open_record(service.id)
+        c.is_intact(service) for c in rollout.status.changes if c.version.is_rolling_to(service.id)
     )
     if (not waits) if by_swarm else ours:
         return None

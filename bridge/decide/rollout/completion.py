@@ -34,7 +34,7 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Not if the service has failed since its bake: its rollback target would be revoked."""
     service, context = rollout.service, rollout.context
     ids = {ref.secret_id for ref in rollout.bindings[version.secret].files.references}
-    if ids != {version.id} or version.open_record(service.id):
+    if ids != {version.id} or version.is_rolling_to(service.id):
         return False
     baked = version.rolled(service.id) or rollout.baked
     return baked and not fails_after_all(service, version, context.swarm, context.now)
@@ -61,7 +61,7 @@ def _rests(rollout: ServiceRollout, target: Target) -> bool:
     service_id, files = rollout.service.id, rollout.bindings[target.secret.name].files
     wanted = target.for_service(service_id)
     there = wanted is None or all(ref.secret_id == wanted.id for ref in files.references)
-    return there and not any(version.open_record(service_id) for version in target.own)
+    return there and not any(version.is_rolling_to(service_id) for version in target.own)
 
 
 def approvals_over(target: Target, approvals: Mapping[str, Approval]) -> Iterator[Chain]:

@@ -179,7 +179,7 @@ def on_trial(service: Service, swarm: SwarmView, instance: str) -> frozenset[str
         for mirror in mirrors
         if mirror
         and mirror.instance == instance
-        and (not mirror.good or mirror.open_record(service.id))
+        and (not mirror.good or mirror.is_rolling_to(service.id))
     )
 
 

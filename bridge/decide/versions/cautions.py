@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Sequence
 
 from bridge.decide.versions.drift import left_by_hand
 from bridge.decide.versions.former import chosen
-from bridge.decide.versions.lifted import lifted
+from bridge.decide.versions.lifted import by_operator, lifted
 from bridge.decide.versions.pending import cancelled, joined
-from bridge.model.stored.marks import By
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -60,8 +60,8 @@ def what_is_retried(name: str, own: Sequence[SecretVersion], swarm: SwarmView) -
 
     What failed is not rolled again where there is a newer version, as a corrected one.
     """
-    due = [mirror for mirror in own if mirror.blocks or lifted(mirror, Do.RETRY)]
-    free = (mirror for mirror in own if "" not in mirror.asides.keys() - lifted(mirror, Do.RETRY))
+    due = [mirror for mirror in own if mirror.blocked or lifted(mirror, Do.RETRY)]
+    free = (mirror for mirror in own if "" not in mirror.quarantined_for - lifted(mirror, Do.RETRY))
     newest = next(free, None)
     if newest in due or left_by_hand(own, swarm):
         return f"What failed of {name} will be retried."
@@ -87,9 +87,9 @@ def _of_going_back(to: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
     """Yield why services may fail on the version that they go back to."""
     if to is None:
         return
-    if to.asides:
-        why = next(iter(to.asides.values())).why
-        places = _places(to.asides, swarm)
+    if to.quarantined:
+        why = next(VersionHistory(to).setbacks()).why
+        places = _places(to.quarantined_for, swarm)
         yield f"{to.docker_name} was set aside for {places}, and is used there again: {why}."
     elif to.has_failed:
         yield f"A service has failed on {to.docker_name}, and it has not proved good since."
@@ -109,8 +109,8 @@ def what_stays(
         return
     wish = joined(wish, swarm.wishes.get(newest.secret))
     gone = frozenset[str]().union(*(lifted(newest, each.do) for each in (wish, *wish.then)))
-    stay = {place: mark.by for place, mark in newest.asides.items() if place not in gone}
-    failed = [place for place, by in stay.items() if by != By.OPERATOR]
+    stay = newest.quarantined_for - gone
+    failed = stay - by_operator(newest)
     if failed:
         yield (
             f"{newest.docker_name} stays set aside for {_places(failed, swarm)} after a failure:"

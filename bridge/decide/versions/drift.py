@@ -17,7 +17,7 @@ def left_by_hand(
         mirrors: Versions of one secret, newest first.
     """
     found: dict[str, list[str]] = {}
-    for place in dict.fromkeys(place for mirror in mirrors for place in mirror.records):
+    for place in sorted({place for mirror in mirrors for place in mirror.about}):
         newest = next((mirror for mirror in mirrors if not mirror.aside_for(place)), None)
         service = swarm.service_by_id.get(place)
         if newest and service and newest.rolled(place) and newest.id not in service.secret_ids:

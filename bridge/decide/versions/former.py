@@ -24,9 +24,11 @@ def former_of(
         own: The mirrored versions of a secret, the newest first.
         pending: The command that no bridge has carried out yet.
     """
-    usable = [mirror for mirror in own if "" not in mirror.asides or _lifts(pending, mirror)]  # 1
+    usable = [mirror for mirror in own if not mirror.withdrawn or _lifts(pending, mirror)]  # 1
     sound = [mirror for mirror in usable[1:] if not mirror.has_failed]  # 2
-    return next((mirror for mirror in sound if not mirror.asides), next(iter(sound), None))  # 3
+    return next(
+        (mirror for mirror in sound if not mirror.quarantined), next(iter(sound), None)
+    )  # 3
 
 
 def instead_of_former(name: str, own: Sequence[SecretVersion]) -> str:
@@ -53,4 +55,4 @@ def chosen(own: Sequence[SecretVersion], wish: OperatorRequest) -> SecretVersion
     found = [mirror for mirror in own if mirror.identity.version == wish.to]
     if wish.secret:
         found = [mirror for mirror in found if mirror.docker_name == wish.secret]
-    return min(found, key=lambda mirror: bool(mirror.asides), default=None)
+    return min(found, key=lambda mirror: mirror.quarantined, default=None)

@@ -9,6 +9,11 @@ from bridge.model.stored.secret_version import SecretVersion
 _LIFTS = {Do.RETRY: FAILURES, Do.RESUME: frozenset({By.OPERATOR})}
 
 
+def by_operator(mirror: SecretVersion) -> frozenset[str]:
+    """Return the ids of the services for which an operator has set a version aside."""
+    return frozenset(place for place, mark in mirror.asides.items() if mark.by == By.OPERATOR)
+
+
 def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
     """Return the places of the marks that a command drops; the empty one is for all services.
 
@@ -18,8 +23,6 @@ def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
     """
     if do not in _LIFTS:
         return frozenset()
-    everywhere = mirror.asides.get("")
-    rolled_back = everywhere is not None and everywhere.by == By.OPERATOR
-    if rolled_back and (do == Do.RESUME or mirror.has_failed):
+    if mirror.rolled_back and (do == Do.RESUME or mirror.has_failed):
         return frozenset(mirror.asides)  # 2
     return frozenset(place for place, mark in mirror.asides.items() if mark.by in _LIFTS[do])  # 1

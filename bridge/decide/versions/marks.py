@@ -35,7 +35,7 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
     newest, *older = target.mirrors
     needed = _needed(newest, older, swarm) or _maybe_needed(newest, older, swarm, now)
     kept = {mirror.id for mirror in (*needed, *_with_value_in_use(newest, older, swarm))}
-    over = bool(newest.good) and not (needed or newest.asides)
+    over = bool(newest.good) and not (needed or newest.quarantined)
     in_use = newest.identity, target.current  # after a restore these may be two
     return [
         _unused(mirror, now)
@@ -66,7 +66,7 @@ def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool
     if newest.id not in task.secret_ids or not others <= swarm.secret_by_id.keys():
         return False
     known = (swarm.mirror_by_id.get(id_) for id_ in others)
-    return not any(other and (other.asides or not other.good) for other in known)
+    return not any(other and (other.quarantined or not other.good) for other in known)
 
 
 def _with_value_in_use(
@@ -95,7 +95,7 @@ def _needed(
     """
     ids = swarm.used_ids | swarm.back_ids
     needed = [mirror for mirror in older if mirror.id in ids]
-    back = [mirror for mirror in older if not mirror.asides][:1] if newest.asides else []
+    back = [mirror for mirror in older if not mirror.quarantined][:1] if newest.quarantined else []
     return needed + [mirror for mirror in back if mirror not in needed]
 
 

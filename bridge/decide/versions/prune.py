@@ -30,7 +30,7 @@ def last_usable(own: Iterable[SecretVersion], source: Source) -> frozenset[str]:
     """
     own = sorted(own, key=lambda mirror: mirror.identity.source != source or mirror.outlived)
     usable = [mirror for mirror in own if not (mirror.leased and mirror.leased.over)]
-    places = {"", *(place for mirror in usable for place in mirror.asides)}
+    places = {"", *(place for mirror in usable for place in mirror.quarantined_for)}
     newest = (next((m for m in usable if not m.aside_for(place)), None) for place in places)
     return frozenset(mirror.id for mirror in newest if mirror)
 
@@ -103,8 +103,7 @@ def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
     """
     if target.current is None or target.hold or target.create or swarm.torn:
         return True
-    rolled = (mirror for mirror in target.own if mirror.records)
-    return any(mirror.open_record(service) for mirror in rolled for service in mirror.records)
+    return any(mirror.rolling for mirror in target.own)
 
 
 def _retained(own: Sequence[SecretVersion], target: Target, retain: Retain) -> frozenset[str]:
@@ -116,8 +115,8 @@ def _retained(own: Sequence[SecretVersion], target: Target, retain: Retain) -> f
     3. That many of the newest ones that are set aside for no service: an operator who rolls back
        needs one that nothing has failed on.
     """
-    usable = [m for m in own if m.id not in target.ended and "" not in m.asides]
-    sound = [m for m in usable if not (m.asides or m.has_failed)]
+    usable = [m for m in own if m.id not in target.ended and not m.withdrawn]
+    sound = [m for m in usable if not (m.quarantined or m.has_failed)]
     kept = (found for some in (own, usable, sound) for found in _newest(some, retain.versions))
     return frozenset(mirror.id for mirror in kept)
 

@@ -79,22 +79,22 @@ class Target:
     def usable(self) -> SecretVersion | None:
         """The newest mirrored version that is not set aside for all services; None if none is."""
         for mirror in self.mirrors:
-            if "" not in mirror.asides and mirror.id not in self.ended:
+            if not mirror.withdrawn and mirror.id not in self.ended:
                 return mirror
         return None
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
         """The versions that an operator's latest rollback set aside for all, newest first."""
-        return tuple(takewhile(_is_rolled_back, self._from_rollback()))
+        return tuple(takewhile(lambda mirror: mirror.rolled_back, self._from_rollback()))
 
     @property
     def chosen(self) -> SecretVersion | None:
         """The version that an operator's latest rollback led to; None if there is none."""
-        return next(dropwhile(_is_rolled_back, self._from_rollback()), None)
+        return next(dropwhile(lambda mirror: mirror.rolled_back, self._from_rollback()), None)
 
     def _from_rollback(self) -> Iterator[SecretVersion]:
-        return dropwhile(lambda mirror: not _is_rolled_back(mirror), self.mirrors)
+        return dropwhile(lambda mirror: not mirror.rolled_back, self.mirrors)
 
     def for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest mirrored version that a service may be moved to; None if none is.
@@ -137,11 +137,6 @@ class Target:
         if newest is None or mark is None or mark.by != By.SUSPECT or newest.id in self.ended:
             return None
         return newest if not mark.tried or newest.open_record(service_id) else None
-
-
-def _is_rolled_back(mirror: SecretVersion) -> bool:
-    everywhere = mirror.asides.get("")
-    return everywhere is not None and everywhere.by == By.OPERATOR
 
 
 def _has_failed(mirror: SecretVersion, service_id: str) -> bool:
@@ -267,8 +262,8 @@ def _is_to_be_remade(
     shape = secret.content.shape
     if wish.shape != shape:
         return False
-    usable = next((mirror for mirror in known if "" not in mirror.asides), None)
-    return not any(m.shape == shape and (m == usable or m.asides) for m in known)
+    usable = next((mirror for mirror in known if not mirror.withdrawn), None)
+    return not any(m.shape == shape and (m == usable or m.quarantined) for m in known)
 
 
 def _creation(
