@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 
 import pytest
 
@@ -87,6 +88,25 @@ def test_a_server_with_a_health_check_that_has_exited_is_down(lab):
     _create(lab, "api", "on-failure", script="sleep 1", Healthcheck=health)
     eventually(lambda: _runs(lab, "api") == [(1, "complete")])
     assert lab.status(code=3)["db"]["reason"] == Reason.SERVICE_UNHEALTHY
+
+
+def test_a_server_without_a_health_check_that_exits_after_its_bake_is_down(lab):
+    _mirror(lab)
+    script = "trap 'exit 0' TERM USR1; while :; do sleep 1 & wait; done"
+    _create(lab, "api", "on-failure", script=script)
+    lab.swarm.wait_running(lab.name("api"), 1)
+    lab.rotate("db")
+    assert lab.sync().conditions[0].state == State.SYNCED
+    time.sleep(1)  # a record has whole seconds
+    running = json.dumps({"service": [lab.name("api")], "desired-state": ["running"]})
+    (task,) = lab.swarm.call("GET", "/tasks", filters=running)
+    container = task["Status"]["ContainerStatus"]["ContainerID"]
+    lab.swarm.call("POST", f"/containers/{container}/kill", signal="USR1")
+    eventually(lambda: (2, "complete") in _runs(lab, "api"))
+    assert lab.status(code=3)["db"]["reason"] == Reason.SERVICE_UNHEALTHY
+    lab.swarm.update_service(lab.name("api"), lambda s: s["TaskTemplate"].update(ForceUpdate=1))
+    lab.swarm.wait_running(lab.name("api"), 1)
+    assert lab.sync().conditions[0].state == State.SYNCED
 
 
 def test_a_scheduled_service_is_updated_between_its_runs(lab):

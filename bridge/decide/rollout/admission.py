@@ -154,18 +154,20 @@ def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     if version is None or binding.alone or binding.urgent:
         return None
     for other in map(case.others.get, quarantines(version, By.SUSPECT)):
-        if other and other is not case.rollout and _can_try(other, binding.name):
+        if other and other is not case.rollout and _can_try(case, other, binding.name):
             message = f"{version.docker_name} is first tried alone on {other.service.name}"
             return binding.held(Reason.TRIED_ALONE, f"{message}, which failed on it", waits=True)
     return None
 
 
-def _can_try(rollout: ServiceRollout, secret: str) -> bool:
+def _can_try(case: _Case, rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service is healthy, or on its way to a state in which it may be."""
     if secret not in rollout.bindings or rollout.reruns or rollout.bindings[secret].hold:
         return False
-    stuck = rollout.unhealthy or rollout.status.phase in (Phase.FAILED, Phase.BLOCKED)
-    rolls_back = any(binding.back and binding.swap for binding in rollout.bindings.values())
+    phase = rollout.status.phase
+    stuck = rollout.unhealthy or phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
+    due = (binding for binding in rollout.bindings.values() if binding.back and binding.swap)
+    rolls_back = any(not (_paused(case, binding) or _damped(case, binding)) for binding in due)
     return not stuck or rollout.moving or rollout.verdict_pending or rolls_back
 
 
@@ -295,10 +297,17 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
     return ", ".join(v.docker_name for v in rollout.versions if v.secret in secrets)
 
 
+def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
+    """Try a suspect at once if the present credential expires: health may never return on that."""
+    ready, message = case.rollout.ready, "waits until the other had its turn"
+    if any(binding.alone and binding.urgent for binding in ready):
+        yield from (b.held(Reason.TRIED_ALONE, message, waits=True) for b in ready if not b.urgent)
+
+
 def _suspects_alone(case: _Case) -> Iterator[Hold]:
-    """Try suspects last, one by one, and only on a healthy service: else it proves nothing."""
+    """Try other suspects last, one by one, on a healthy service: else it proves nothing."""
     rollout = case.rollout
-    suspects = [binding for binding in rollout.ready if binding.alone]
+    suspects = [binding for binding in rollout.ready if binding.alone and not binding.urgent]
     moving = rollout.moving or rollout.service.update in MOVING
     down = rollout.unhealthy or (bool(rollout.status.changes) and not moving)
     all_wait = moving or down or len(suspects) < len(rollout.ready)
@@ -378,6 +387,7 @@ def _is_unapproved(binding: Binding, context: Context) -> bool:
 
 RULES = (
     _one_candidate_at_a_time,
+    _urgent_suspects_first,
     _suspects_alone,
     _rollback_lease_in_doubt,
     _more_is_coming,

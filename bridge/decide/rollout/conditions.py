@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.records import REASONS, changed_at
+from bridge.decide.rollout.records import REASONS, changed_at, closed_at
 from bridge.decide.rollout.rollback import undo_advice
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.failing import fails_after_all
@@ -38,6 +38,27 @@ def report_health(rollout: ServiceRollout) -> None:
         for version in rollout.versions:
             if not (version.good or version.rolled(rollout.service.id)):
                 rollout.report(version.secret, State.ROLLING, *observed.baking)
+
+
+def report_exit(rollout: ServiceRollout) -> None:
+    """Report an ``on-failure`` service whose tasks have all exited with 0.
+
+    It is a server that is down if they outlasted a bake, and nobody has updated or scaled it since.
+    It is still not updated: a long migration looks the same.
+    """
+    service, closed = rollout.service, closed_at(rollout)
+    if not service.completed:
+        return
+    tasks = (task for task in rollout.observed.tasks if service.secret_ids <= task.secret_ids)
+    exited = min((task.seen for task in tasks if task.state == "complete"), default=0.0)
+    text = "its tasks have exited with 0"
+    if closed is not None and service.written <= closed < exited:
+        text += f" and are not restarted: `docker service update --force {service.name}` starts"
+        _report_trouble(rollout, f"{text} a server again; scale a finished job to 0")
+        return
+    for name, found in rollout.conditions.items():
+        if found.reason == Reason.UP_TO_DATE:
+            rollout.report(name, found.state, found.reason, f"{text}: it counts as a finished job")
 
 
 def _report_trouble(rollout: ServiceRollout, trouble: str) -> None:

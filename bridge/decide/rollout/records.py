@@ -174,6 +174,12 @@ def changed_at(service: Service, mirrors: Iterable[SecretVersion]) -> float | No
     return max(map(moment, times), default=None)
 
 
+def closed_at(rollout: ServiceRollout) -> float | None:
+    """Return the end of the second in which its present versions last finished a bake."""
+    found = (version.records.get(rollout.service.id) for version in rollout.versions)
+    return max((moment(r.done) + 1 for r in found if r and not r.untried), default=None)
+
+
 def records_over(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:

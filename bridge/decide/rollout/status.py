@@ -85,6 +85,7 @@ def _closed(rollout: ServiceRollout, deferred: _Changes) -> Phase:
         return Phase.BUSY if service.update == UpdateState.UPDATING else Phase.ROLLING_BACK
     expected = rollout.unhealthy and rollout.context.now < rollout.overdue_at
     if service.reruns:
+        conditions.report_exit(rollout)
         return Phase.IDLE
     if service.update == UpdateState.ROLLBACK_PAUSED:
         for version in rollout.versions:
@@ -97,18 +98,15 @@ def _closed(rollout: ServiceRollout, deferred: _Changes) -> Phase:
             rollout.updating = True
     else:
         conditions.report_health(rollout)
-    if any(rollout.conditions[name].reason in _BAKES for name in rollout.bindings):
-        return Phase.BAKING
     return Phase.DEFERRED if deferred else _at_rest(rollout)
-
-
-_BAKES = (Reason.BAKING, Reason.VERIFYING)
 
 
 def _at_rest(rollout: ServiceRollout) -> Phase:
     bindings = rollout.bindings.values()
     if any(binding.back and not binding.swap for binding in bindings):
         return Phase.FAILED
+    if any(c.reason in (Reason.BAKING, Reason.VERIFYING) for c in rollout.conditions.values()):
+        return Phase.BAKING
     retries = any(binding.swap for binding in bindings) and records.latest_block(rollout)
     return Phase.BLOCKED if retries else Phase.IDLE
 

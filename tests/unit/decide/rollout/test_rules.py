@@ -1,0 +1,181 @@
+"""Phases, and the rules that keep a service from waiting for what cannot happen."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.rollout import Phase
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.leased import Gone, Unknown
+from bridge.model.stored.marks import Blocked, By, RollRecord
+from bridge.model.swarm.service import UpdateState
+from bridge.model.text.times import timestamp
+from tests.support.builders import (
+    LIVES,
+    NOW,
+    ROLE,
+    desired_of,
+    document,
+    generation_secret,
+    leased,
+    leased_world,
+    life,
+    plan_of,
+    seen,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+from tests.unit.decide.services.test_on_trial import (
+    DIED,
+    GOOD,
+    KEY,
+    MOVES,
+    aside,
+    plan_for,
+    rolled,
+    sent,
+    versions,
+)
+
+BLOCKED = {
+    "vault-bridge.blocked.id-api": Blocked(
+        reason=Reason.IMAGE_MISSING, why="no image", at=timestamp(NOW), back=True
+    ).write()
+}
+DEFERRED = {
+    "vault-bridge.roll.id-api": RollRecord(
+        before=(), index=1, at="t", done="t", untried=True
+    ).write()
+}
+FAILED = aside(By.FAILURE) | rolled("db_v1")
+CONFIRMED = Memory(vanished={"id-db_v1": NOW - 5})
+
+
+def without_tasks(world):
+    tasks = tuple(task for task in world.swarm.tasks if task.service_id != "id-api")
+    return replace(world, swarm=replace(world.swarm, tasks=tasks))
+
+
+@pytest.mark.parametrize(
+    ("phase", "first", "second", "on", "service", "in_flight"),
+    [
+        (Phase.IDLE, GOOD, GOOD, "db_v2", {}, False),
+        (Phase.UNKNOWN, GOOD, rolled("db_v1"), "db_v2", {"torn": True}, True),
+        (Phase.BUSY, GOOD, {}, "db_v1", MOVES, False),
+        (Phase.PROGRESSING, GOOD, rolled("db_v1"), "db_v2", MOVES, True),
+        (Phase.PROGRESSING, GOOD, DEFERRED, "db_v2", {}, True),
+        (Phase.BAKING, GOOD, rolled("db_v1"), "db_v2", {}, True),
+        (Phase.BAKING, GOOD, {}, "db_v2", {}, False),
+        (Phase.DEFERRED, GOOD, DEFERRED, "db_v2", {"desired_tasks": 0}, False),
+        (Phase.BLOCKED, GOOD, BLOCKED, "db_v1", {}, False),
+        (Phase.FAILED, GOOD, rolled("db_v1"), "db_v2", DIED, False),
+        (Phase.FAILED, aside(By.FAILURE), aside(By.FAILURE), "db_v2", {}, False),
+        (Phase.ROLLING_BACK, GOOD, FAILED, "db_v2", DIED, False),
+        (Phase.ROLLING_BACK, GOOD | rolled(back=True), FAILED, "db_v1", MOVES, True),
+        (
+            Phase.ROLLING_BACK,
+            GOOD,
+            FAILED,
+            "db_v1",
+            {"update": UpdateState.ROLLBACK_STARTED},
+            False,
+        ),
+    ],
+)
+def test_the_plan_carries_the_phase(phase, first, second, on, service, in_flight):
+    plan = plan_for(versions("db", first, second), versions("key", GOOD), on, "key_v1", **service)
+    assert (plan.rollouts["api"].phase, plan.rollouts["api"].in_flight) == (phase, in_flight)
+
+
+def suspected_by_api(first=GOOD, second=(), on="db_v1", **api):
+    services = [service_of("api", on, **api), service_of("web", "db_v1")]
+    return world_of(document(2), versions("db", first, aside(By.SUSPECT) | dict(second)), services)
+
+
+def reason_of_web(world, memory=Memory()):
+    plan = plan_of(desired_of("api", "web"), world, memory)
+    return plan.conditions[0].services[1].reason
+
+
+@pytest.mark.parametrize(
+    "world",
+    [
+        without_tasks(suspected_by_api()),
+        suspected_by_api(GOOD | rolled(back=True), **DIED),
+        suspected_by_api(second=BLOCKED),
+        suspected_by_api(runs_once=True),
+    ],
+    ids=["unhealthy", "fails after its rollback", "blocked", "job"],
+)
+def test_a_suspect_that_its_service_cannot_try_holds_no_other_service(world):
+    assert reason_of_web(world) == Reason.NEW_VERSION
+
+
+def test_a_suspect_holds_others_during_a_rollback_unless_that_is_reverted_again_and_again():
+    assert (
+        reason_of_web(without_tasks(suspected_by_api(GOOD | rolled(back=True), **MOVES)))
+        == Reason.TRIED_ALONE
+    )
+    due = without_tasks(suspected_by_api(second=rolled("db_v1"), on="db_v2", **DIED))
+    assert reason_of_web(due) == Reason.TRIED_ALONE
+    repeated = Memory(rolls={("id-api", "id-db_v1"): (NOW - 20, NOW - 10, NOW - 5)})
+    assert reason_of_web(due, repeated) == Reason.NEW_VERSION
+
+
+def rollback_to(lease, memory=Memory(), **first):
+    secrets = [generation_secret(1, **first), generation_secret(2, good=False, labels=FAILED)]
+    world = leased_world(secrets, [service_of("api", "db_v2", **DIED)], {"db_v1": seen(lease)})
+    return plan_of(desired_of(secrets=[leased("api")]), world, memory)
+
+
+def reason_of_api(plan):
+    (hold,) = (hold for hold in plan.holds if hold.service == "api")
+    return hold.reason
+
+
+def test_no_rollback_goes_to_a_lease_that_was_just_not_found():
+    doubted = rollback_to(Gone())
+    assert (sent(doubted), reason_of_api(doubted)) == ([], Reason.LOOKING_AGAIN)
+    assert "db" in doubted.doubtful
+    assert reason_of_api(rollback_to(Gone(), CONFIRMED)) == Reason.NO_WAY_BACK
+
+
+def test_a_rollback_does_not_wait_for_a_vault_that_is_down():
+    assert sent(rollback_to(Unknown(Reason.VAULT_UNREACHABLE, "down"))) == [["db_v1"]]
+
+
+def test_an_ended_credential_is_not_the_last_resort():
+    plan = rollback_to(Gone(), CONFIRMED, labels=aside(By.SERVICE))
+    assert (sent(plan), reason_of_api(plan)) == ([], Reason.NO_WAY_BACK)
+
+
+@pytest.mark.parametrize("other", [aside(By.SUSPECT), {}])
+def test_a_suspect_that_replaces_an_expiring_credential_waits_for_nothing(other):
+    secrets = [generation_secret(1), generation_secret(2, good=False, labels=aside(By.SUSPECT))]
+    secrets += versions("key", GOOD, other)
+    api, lives = service_of("api", "db_v1", "key_v1"), {ROLE: LIVES, KEY: document(2)}
+    world = leased_world(secrets, [api], {"db_v1": seen(life(left=100.0, age=5900.0))}, lives=lives)
+    desired = desired_of(secrets=[wanted("key", "api", path=KEY), leased("api")])
+    assert sent(plan_of(desired, without_tasks(world))) == [["db_v2"]]
+
+
+@pytest.mark.parametrize(
+    ("exited", "written", "state"),
+    [(50, -5, State.DEGRADED), (0.5, -5, State.SYNCED), (50, 40, State.SYNCED)],
+    ids=["outlasted its bake", "finished in its rollout", "was run again since"],
+)
+def test_exit_code_0_is_an_outage_for_tasks_that_had_baked(exited, written, state):
+    baked = NOW - 100
+    api = service_of("api", "db_v1", completed=True, written=baked + written)
+    task = task_of(api, "db_v1", state="complete", desired_state="shutdown", seen=baked + exited)
+    db = versions("db", GOOD | rolled(done=timestamp(baked)), {})
+    (condition,) = plan_of(
+        desired_of("api"), world_of(document(1), db[:1], [api], [task])
+    ).conditions
+    assert condition.state == state
+    assert "exited with 0" in condition.services[0].message
+    rotated = plan_of(desired_of("api"), world_of(document(2), db, [api], [task]))
+    assert (sent(rotated), reason_of_api(rotated)) == ([], Reason.WOULD_RERUN)
