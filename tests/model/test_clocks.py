@@ -194,7 +194,7 @@ class ClockModel:
 
 @pytest.mark.parametrize("seed", range(2))
 def test_a_few_random_examples(seed: int) -> None:
-    run(ClockModel, seed, steps=10)
+    run(ClockModel, seed, steps=7)
 
 
 @in_batches

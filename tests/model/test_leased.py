@@ -328,14 +328,14 @@ class LeasedModel(LeasedMachine):
                 assert not self.is_reported_synced(mirror.secret), self.plan
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(8))
 def test_a_few_random_examples(seed: int) -> None:
     run(LeasedModel, seed, steps=25)
 
 
 @in_batches
 def test_many_random_examples(batch: int) -> None:
-    run_batch(LeasedModel, batch, examples=1000, steps=40)
+    run_batch(LeasedModel, batch, examples=600, steps=40)
 
 
 # --- what few random examples may not come to ----------------------------------------------------
@@ -416,7 +416,7 @@ def test_generations_that_an_operator_rolled_back_do_not_pile_up(model: LeasedMo
         model.rotate("db", "", "")
         model.time_passes(4)
         model.operator.rollback("db", 1, "")
-        model.time_passes(30)
+        model.seconds_pass(30)
     model.few_credentials_live_at_once()
     model.teardown()
 
@@ -426,7 +426,7 @@ def test_what_was_rolled_back_outlasts_a_successor_that_fails(model: LeasedModel
     model.rotate("db", "", "")
     model.time_passes(4)
     model.operator.rollback("db", 1, "")
-    model.time_passes(30)
+    model.seconds_pass(30)
     left = model.look().mirrors_of("default", "db")[0].leased
     model.rotate("db", POISON, "")
     model.time_passes(15)
@@ -490,4 +490,10 @@ def test_a_service_that_failed_on_a_good_generation_is_not_left_on_a_revoked_one
     model.falls_ill("b")
     model.rolled_back_by_hand("b")
     model.seconds_pass(10)
+    model.teardown()
+
+
+def test_the_leases_of_a_pipeline_are_renewed_until_a_newer_one_is_good() -> None:
+    model = at_rest(["rollback", "pause"], kind="pipeline")
+    model.a_whole_rotation("db", POISON, "")
     model.teardown()

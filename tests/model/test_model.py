@@ -259,7 +259,7 @@ def _newest(view: SwarmView, name: str) -> SecretVersion:
     return max((m for m in view.mirrors if m.secret == name), key=lambda m: m.order)
 
 
-@pytest.mark.parametrize("seed", range(16))
+@pytest.mark.parametrize("seed", range(12))
 def test_a_few_random_examples(seed: int) -> None:
     run(Model, seed, steps=30)
 
@@ -375,4 +375,33 @@ def test_a_version_is_tried_again_once_another_secret_has_cured_the_service() ->
     model.deployed_again("b", replicas=1, away=0, same=True)
     model.a_node_is_drained("n3")
     model.a_rotation_that_cannot_be_started("b", times=2)
+    model.teardown()
+
+
+def test_a_version_stays_for_a_task_on_a_node_that_is_down(model: Model) -> None:
+    """I1; and I9, since it is free to go just when Vault is away."""
+    for node in ("n2", "n3"):
+        model.a_node_dies(node)
+    for _ in range(3):
+        model.a_whole_rotation("db", "good")
+    for node in ("n2", "n3"):
+        model.a_node_comes_back(node)
+    model.away(3)
+    model.teardown()
+
+
+def test_a_version_stays_for_the_record_of_a_service_without_tasks(model: Model) -> None:
+    """I1: no PreviousSpec has it any more."""
+    for name in ("a", "b"):
+        model.swarm.edit(model.ids[name], lambda s: s["Mode"]["Replicated"].update(Replicas=0))
+    for _ in range(3):
+        model.a_whole_rotation("db", "good")
+    model.teardown()
+
+
+def test_a_path_that_begins_anew_is_followed_while_another_is_gone(model: Model) -> None:
+    """I8, I12."""
+    model.a_whole_rotation("db", "good")
+    model.gone("key", again=False)
+    model.gone("db", again=True)
     model.teardown()

@@ -24,9 +24,9 @@ def test_a_place_is_handed_over_only_once_every_task_has_run_for_as_long_as_moni
         lags=False,
         keep=2,
     )
-    model.time_passes(30)
+    model.seconds_pass(30)
     begun = sum(write.startswith("update") for write in model.swarm.writes)
     model.rotate("db", kind)
-    model.time_passes(30)
+    model.seconds_pass(30)
     updates = sum(write.startswith("update") for write in model.swarm.writes) - begun
     assert updates == 2 if kind == "good" else updates >= 1
