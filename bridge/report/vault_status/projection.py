@@ -14,7 +14,9 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.hand_made import hand_made_in_use
 from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
 from bridge.model.versions.source import Source
 from bridge.report.vault_status import wording
@@ -56,7 +58,7 @@ class Projection:
 def project(configured: Desired, world: World, plan: Plan) -> Projection:
     """Return the status of an instance after a cycle."""
     secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
-    causes = _causes(plan)
+    causes, hand_made = _causes(plan), hand_made_in_use(secrets.values(), world.swarm)
     documents: dict[str, SecretStatus | None] = {}
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, str]] = defaultdict(dict)
@@ -68,7 +70,8 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
             unresolved[name] = condition.reason
             continue
         secret = _Secret(condition, secrets.get(name), mirrors, world, causes.get(name))
-        status = documents[SECRETS + name] = secret.status() if secret.was_read else None
+        status = secret.status(hand_made.get(name, ())) if secret.was_read else None
+        documents[SECRETS + name] = status
         for path in dict.fromkeys(secret.paths()):
             paths[path] += (name,)
         if status and secret.desired and isinstance(world.vault.at(secret.source), KvDocument):
@@ -140,7 +143,19 @@ class _Secret:
             else:
                 yield _path(source)
 
-    def status(self) -> SecretStatus:
+    def status(self, hand_made: Sequence[DockerSecret]) -> SecretStatus:
+        """Return the document. A hand-made version in use may hold the former value."""
+        status, users = self._status(), self.world.swarm.services_by_secret
+        if not hand_made:
+            return status
+        left = sorted({service.name for each in hand_made for service in users.get(each.id, ())})
+        status = replace(status, complete=None if left else status.complete, former="in use")
+        if status.rollout != "idle":
+            return status
+        summary, to_do = wording.left_behind([each.name for each in hand_made], left)
+        return replace(status, rollout="held" if left else "idle", summary=summary, to_do=to_do)
+
+    def _status(self) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
         complete = complete_version(condition, self.mirrors, swarm)
         seen = _current(self.rotate_on or self.source, self.world.vault)

@@ -67,6 +67,13 @@ def summary(status: SecretStatus, failed: str, reason: Reason, in_use: Sequence[
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
 
 
+def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
+    """Return summary and next step while hand-made Docker secrets are in use."""
+    text = f"the hand-made {few(sorted(hand_made))} is still used by {few(services) or 'a task'}"
+    step = "for the swarm's operators: list these services in the secret's `services`"
+    return text, step if services else ""
+
+
 def to_do(condition: Condition, secret: DesiredSecret | None, good: int | None) -> str:
     """Return the next step, as a ``vault`` command where one helps.
 

@@ -26,6 +26,7 @@ from tests.support.builders import (
     created,
     desired_of,
     document,
+    foreign,
     plan_of,
     secret_of,
     service_of,
@@ -241,3 +242,20 @@ def test_a_tree_above_the_prefix_mirrors_neither_status_nor_trigger(tmp_path):
     (tree,) = loaded(tmp_path, trees=tree_at("/"), poll=poll).desired.trees
     paths = ("bridge-status/paris/secrets/db", "t[1]", "bridge-status-2/db", "t1")
     assert [tree.has(path) for path in paths] == [False, False, True, True]
+
+
+@pytest.mark.parametrize("listed", [(), ("api",)])
+@pytest.mark.parametrize(
+    ("name", "result"), [("db_v1", "held"), ("db", "held"), ("old.7", "held"), ("dbx", "done")]
+)
+def test_an_unlisted_service_on_a_hand_made_version_is_not_overlooked(listed, name, result):
+    desired = desired_of(secrets=[replace(wanted("db", *listed), adopt_names=("old.7",))])
+    services = [service_of("forgotten", name), *[API] * len(listed)]
+    world = world_of(document(2), [foreign(name), secret_of(2, labels=BAKED)], services)
+    assert results(world, desired=desired) == (result, result)
+
+
+def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
+    secrets = [foreign("db_v1"), secret_of(2, labels=BAKED)]
+    world = world_of(document(2), secrets, [API], old_task("db_v1", lost=True))
+    assert results(world) == ("done", "rolling")
