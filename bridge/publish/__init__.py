@@ -36,6 +36,9 @@ class Sink(Protocol):
         """Stop within a second or two."""
 
 
+Outlet = Sink  # its released name
+
+
 class Publishing:
     """Passes each cycle to all outlets. An error in one of them affects no other, and no cycle.
 

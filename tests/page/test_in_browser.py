@@ -26,6 +26,8 @@ TOO_WIDE = "document.documentElement.scrollWidth - document.documentElement.clie
 def test_everybody_can_use_it(server: PageServer, tab: OpenTab) -> None:
     """axe-core finds nothing in either theme, and on a phone nothing is cut off."""
     page = tab(color_scheme="light").page
+    # axe-core blocks the page for so long that a refresh times out. Hidden tabs have none.
+    page.add_init_script("Object.defineProperty(document, 'visibilityState', {value: 'hidden'})")
     refused = ("bridge.yaml:7 poll: unknown key; known here: interval",)
     for known in (page_scenes.failed().known(refused=refused), page_scenes.standing_by()):
         server.known = known
