@@ -132,13 +132,15 @@ def _bind(
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
     suspect = target.suspect_for(service.id)
     wanted = suspect or target.for_service(service.id)
+    if current and is_tried_alone(current, service.id) and current in target.mirrors:
+        wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
         return _rolled_back(replace(binding, files=Files(references=references)), current, rollback)
     if wanted is None or _stays(binding, wanted):
         ends = _templating_ends(binding, None, swarm) if target.create else ""
         return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
-    if hold := files.hold or _newer_unmanaged(binding, wanted, swarm):
+    if hold := _obstacle(binding, wanted, swarm):
         return replace(binding, hold=hold)
     if ids == {wanted.id} and not (files.changes and apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
@@ -167,10 +169,10 @@ def _rolled_back(binding: Binding, current: SecretVersion, rollback: Rollback) -
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
 
 
-def _newer_unmanaged(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:
-    """Keep a newer secret without labels: it may be the newest version, stripped of them."""
-    if binding.target.current == wanted.identity:
-        return None
+def _obstacle(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:
+    """Hold for a file in the way, or a newer secret that may be a version stripped of labels."""
+    if binding.files.hold or binding.target.current == wanted.identity:
+        return binding.files.hold
     own = {version.id for version in binding.target.own}
     for ref in binding.files.references:
         other = swarm.secret_by_id.get(ref.secret_id)

@@ -9,7 +9,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.services.observed import Observed
-from bridge.decide.services.progress import overdue_at
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
 from bridge.model.cycle.rollout import RolloutStatus
@@ -86,7 +85,9 @@ class ServiceRollout:
     @property
     def overdue_at(self) -> float:
         """When the engine's latest update is no longer expected to end by itself."""
-        return overdue_at(self.service, self.context.memory, self.context.rollout, self.context.now)
+        service, context = self.service, self.context
+        first_seen = context.memory.met_at(service.id, context.now, service.update_started)
+        return first_seen + context.rollout.timeout  # when it began is by the engine's clock
 
     @property
     def decision(self) -> Decision:

@@ -160,13 +160,13 @@ def _is_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
 def _blocked_or_failed(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus | None:
     service, seen = rollout.service, rollout.observed
     latest = max((change.record for change in changes), key=lambda record: record.index)
-    rollout.wake_updater = wake_of(service, seen.tasks, seen.progress, seen.watch, latest.at)
+    rollout.wake_updater = wake_of(service, seen, latest.at)
     if rollout.wake_updater:
         return None  # it hangs on one task, and has not tried the others
     failure = _failure(rollout, changes)
     noted = any(change.version.block_for(service.id) for change in changes)
-    hindrance = hindrance_of(service, seen.progress, seen.watch, noted, failure)
-    if hindrance and not is_excused(service, seen.tasks, seen.watch.lost):
+    hindrance = hindrance_of(service, seen, noted, failure)
+    if hindrance and not is_excused(service, seen):
         return _blocked(rollout, changes, hindrance)
     if failure:
         verdict.judge(verdict.Failure(rollout, changes, failure))
@@ -178,7 +178,7 @@ def _failure(rollout: ServiceRollout, changes: _Changes) -> str:
     """Return why the rollout has failed; empty while it may still succeed."""
     service, seen, settings = rollout.service, rollout.observed, rollout.context.rollout
     progress, watch = seen.progress, seen.watch
-    if service.update in PAUSED and not is_excused(service, seen.tasks, watch.lost):
+    if service.update in PAUSED and not is_excused(service, seen):
         return f"Swarm stopped the update ({service.update_message}){progress.words}"
     recovered = rollout.baked and all(c.version.is_proved_for(service.id) for c in changes)
     scaled_up = any(change.record.untried for change in changes)  # its database may be starting too

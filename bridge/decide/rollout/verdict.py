@@ -45,8 +45,8 @@ class Failure:
 
 
 def _node_lost(failure: Failure, _: SecretVersion) -> bool:
-    service, observed = failure.rollout.service, failure.rollout.observed
-    return failure.reverted and ended_with_its_node(service, observed.tasks, observed.watch.lost)
+    rollout = failure.rollout
+    return failure.reverted and ended_with_its_node(rollout.service, rollout.observed)
 
 
 def _never_started(failure: Failure, _: SecretVersion) -> bool:

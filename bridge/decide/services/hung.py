@@ -14,13 +14,11 @@ names the task.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 
-from bridge.decide.services.progress import Progress
+from bridge.decide.services.observed import Observed
 from bridge.model.cycle.actions import WakeUpdater
-from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import Service, Task, UpdateState
+from bridge.model.swarm.service import Service, UpdateState
 
 PATIENCE = 5.0
 """Seconds without anything on its way, beyond those for which the engine itself waits."""
@@ -29,15 +27,13 @@ _CULPRIT = re.compile(r"\btask (\w+)$")
 _MAY_HANG = frozenset((None, UpdateState.UPDATING))
 
 
-def wake_of(
-    service: Service, tasks: Iterable[Task], progress: Progress, watch: Watch, began: str
-) -> WakeUpdater | None:
+def wake_of(service: Service, seen: Observed, began: str) -> WakeUpdater | None:
     """Return the write that wakes a hung updater: once for each roll and set of dead nodes.
 
     Where the engine has paused for a task that was lost with its node, any write lets it go on.
     """
-    tasks = tuple(tasks)
-    if is_excused(service, tasks, watch.lost):
+    tasks, progress = seen.tasks, seen.progress
+    if is_excused(service, seen):
         places = [_culprit(service)]
         why = f"its update was paused for a task that was lost with its node; {progress.text}"
     else:
@@ -46,11 +42,9 @@ def wake_of(
             f"its update hangs on {'a node' if len(places) == 1 else 'nodes'} that went down"
             f" ({', '.join(places)}); {progress.text}"
         )
-        if not places or progress.converged or any(_is_on_its_way(task) for task in tasks):
-            return None
-        if service.update not in _MAY_HANG:
-            return None
-        if watch.idle < service.monitor + service.delay + PATIENCE:
+        idle = seen.watch.idle >= service.monitor + service.delay + PATIENCE
+        moves = any(t.live and not t.lost and (t.state != "running" or t.ending) for t in tasks)
+        if progress.converged or moves or not (places and idle and service.update in _MAY_HANG):
             return None
     token = " ".join((began, *places))
     if service.woken == token:
@@ -65,28 +59,15 @@ def wake_of(
     )
 
 
-def is_excused(service: Service, tasks: Iterable[Task], lost: frozenset[str]) -> bool:
+def is_excused(service: Service, seen: Observed) -> bool:
     """Return whether the engine paused an update for the sake of a node: that is no failure."""
-    return service.update == UpdateState.PAUSED and ended_with_its_node(service, tasks, lost)
+    return service.update == UpdateState.PAUSED and ended_with_its_node(service, seen)
 
 
-def _is_on_its_way(task: Task) -> bool:
-    """Return whether a task on a node that is up will soon be in another state."""
-    if not task.live or task.lost:
-        return False
-    return task.state != "running" or task.ending
-
-
-def ended_with_its_node(service: Service, tasks: Iterable[Task], lost: frozenset[str]) -> bool:
-    """Return whether the engine stopped or rolled back an update for a task that did not fail.
-
-    Its node went down, or it was taken away from there.
-
-    Args:
-        lost: Ids of the tasks that were seen on nodes that were down.
-    """
+def ended_with_its_node(service: Service, seen: Observed) -> bool:
+    """Return whether the engine stopped or rolled back an update for a task that did not fail."""
     culprit = _culprit(service)
-    return culprit in lost or any(task.id == culprit and task.taken_away for task in tasks)
+    return culprit in seen.watch.lost or any(t.id == culprit and t.taken_away for t in seen.tasks)
 
 
 def _culprit(service: Service) -> str:

@@ -47,7 +47,7 @@ class Observed:
     @property
     def not_starting(self) -> bool:
         """Whether tasks are missing, and the engine says why they do not start."""
-        return self.progress.lacks_tasks and self.progress.starts.hindered
+        return self.progress.lacks_tasks and bool(self.progress.starts.hindered)
 
 
 def observe(service: Service, context: Context, *, baseline_expires: bool) -> Observed:

@@ -7,7 +7,7 @@ hides a failure. The tasks are the truth.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.model.configuration.desired import Rollout
@@ -18,101 +18,43 @@ from bridge.model.swarm.view import SwarmView
 NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
 """The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
 
-LONGEST_START = 5.0
-"""Seconds for which a task that cannot be started is called ``starting`` at most."""
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Starts:
-    """What tasks that should hold some secrets tell of the start of their processes.
+    """Whether the processes of some tasks were started.
 
     Attributes:
-        unplaced: Those that no node takes.
-        refused: Those that a node could not start, since a task was last seen to become good.
-        waiting: Whether one has yet to be started.
-        starting: Whether one is being started, or is started and not yet healthy.
-        lasting: Whether one has been so for longer than a start takes, by the engine's own clock:
-            it is started, and not healthy.
-        ended: Whether one was started and ended by itself.
-        finished: Whether the latest did so without an error, and no other is to follow.
-        up: How many tasks of the service run and shall, whatever they hold.
+        tasks: Without those on nodes that are down: the engine shows what they reported last.
     """
 
-    unplaced: tuple[Task, ...] = ()
-    refused: tuple[Task, ...] = ()
-    waiting: bool = False
-    starting: bool = False
-    lasting: bool = False
-    ended: bool = False
-    finished: bool = False
-    up: int = 0
+    tasks: Sequence[Task]
 
     @property
-    def hindered(self) -> bool:
-        """Whether the engine says of one why it is not started."""
-        return bool(self.unplaced or self.refused)
+    def refused(self) -> list[Task]:
+        """Those that a node could not start since one last became good; older causes are over."""
+        latest = max((task.seen for task in self.tasks if task.running), default=float("-inf"))
+        return [task for task in self.tasks if task.refused and task.seen > latest]
 
     @property
-    def stuck(self) -> bool:
-        """Whether none was ever started, and the engine says why."""
-        return self.hindered and not self.starting and not self.ended
+    def hindered(self) -> list[Task]:
+        """Those whose error says why they do not start. Only refused ones stop an update."""
+        return self.refused or [task for task in self.tasks if task.unplaced]
 
+    @property
+    def starting(self) -> list[Task]:
+        """Those being started, or not yet healthy: the engine calls both ``starting``."""
+        return [task for task in self.tasks if task.state == "starting" and not task.ending]
 
-def _starts_of(tasks: Iterable[Task], on_it: Iterable[Task]) -> Starts:
-    """Return how far the tasks that should hold some secrets are started.
+    @property
+    def ended(self) -> bool:
+        """Whether one was started and ended by itself."""
+        return any(task.ended_by_itself for task in self.tasks)
 
-    Those on nodes that are down tell nothing: the engine shows what was reported last.
-
-    Args:
-        tasks: All tasks of the service.
-        on_it: Those that should hold the secrets.
-    """
-    up = sum(task.running for task in tasks if not task.lost)
-    reported = [task for task in on_it if not task.lost]
-    if all(task.running for task in reported):
-        return Starts(up=up)
-    return Starts(
-        unplaced=tuple(task for task in reported if task.unplaced),
-        refused=_refused_since(reported),
-        waiting=any(task.unstarted for task in reported),
-        starting=any(_is_starting(task) for task in reported),
-        lasting=_start_lasts(reported),
-        ended=any(task.ended_by_itself for task in reported),
-        finished=_have_finished(reported),
-        up=up,
-    )
-
-
-def _have_finished(on_it: Sequence[Task]) -> bool:
-    """Return whether all tasks have ended, the latest without an error, as with ``on-failure``."""
-    latest = max(on_it, key=lambda task: (task.live, task.seen))
-    return latest.state == "complete" and latest.ending
-
-
-def _refused_since(on_it: Sequence[Task]) -> tuple[Task, ...]:
-    """Return the tasks that a node could not start since one was last seen to become good.
-
-    The engine lists tasks that ended long ago too; what hindered those is over.
-    """
-    latest = max((task.seen for task in on_it if task.running), default=float("-inf"))
-    return tuple(task for task in on_it if task.refused and task.seen > latest)
-
-
-def _is_starting(task: Task) -> bool:
-    """Return whether a task is being started, or is started and its health check has yet to pass.
-
-    The engine calls both ``starting``.
-    """
-    return task.state == "starting" and not task.ending
-
-
-def _start_lasts(on_it: Sequence[Task]) -> bool:
-    """Return whether a task has been ``starting`` for longer than a start takes.
-
-    Seconds count up to what was reported last of any task: the engine's clock may be another one.
-    """
-    newest = max((task.seen for task in on_it), default=0.0)
-    return any(_is_starting(task) and newest - task.seen >= LONGEST_START for task in on_it)
+    @property
+    def finished(self) -> bool:
+        """Whether all have ended, the latest without an error, and no other is to follow."""
+        latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
+        return latest is not None and latest.state == "complete" and latest.ending
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -173,14 +115,10 @@ class Progress:
 
 def on_trial(service: Service, swarm: SwarmView, instance: str) -> frozenset[str]:
     """Return the ids of our versions in a service's Spec that have not proved themselves there."""
-    mirrors = (swarm.mirror_by_id.get(reference.secret_id) for reference in service.references)
-    return frozenset(
-        mirror.id
-        for mirror in mirrors
-        if mirror
-        and mirror.instance == instance
-        and (not mirror.good or mirror.is_rolling_to(service.id))
+    ours = (
+        v for v in map(swarm.mirror_by_id.get, service.secret_ids) if v and v.instance == instance
     )
+    return frozenset(v.id for v in ours if not v.good or v.is_rolling_to(service.id))
 
 
 def progress_of(service: Service, tasks: tuple[Task, ...], wanted: frozenset[str]) -> Progress:
@@ -200,17 +138,16 @@ def progress_of(service: Service, tasks: tuple[Task, ...], wanted: frozenset[str
         others=len(lacking),
         stale=sum(not task.ending for task in lacking),
         desired=service.desired_tasks,
-        converged=_is_steady(service, wanted)
-        and not lacking
-        and len(good) >= service.desired_tasks,
+        converged=_has_converged(service, wanted, len(good), len(lacking)),
         error=last_error(on_it, wanted),
-        starts=_starts_of(tasks, on_it),
+        starts=Starts([task for task in on_it if not task.lost]),
     )
 
 
-def _is_steady(service: Service, wanted: frozenset[str]) -> bool:
+def _has_converged(service: Service, wanted: frozenset[str], good: int, others: int) -> bool:
     """Do not ask for ``completed``: a write that restarts no task leaves no state at all."""
-    return not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
+    steady = not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
+    return steady and not others and good >= service.desired_tasks
 
 
 def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
@@ -243,19 +180,20 @@ def watched(service: Service, progress: Progress, before: Watch | None, now: flo
     It begins again with other secrets, and with another template: where somebody's faulty update
     was rolled back, what its tasks did says nothing of the secrets.
     """
-    best = len(progress.good)
+    wanted, good, best = progress.wanted, progress.good, len(progress.good)
     lost = progress.lost | (before.lost if before else frozenset())
-    if before is None or (before.wanted, before.frame) != (progress.wanted, service.frame):
-        return Watch(
-            wanted=progress.wanted,
-            frame=service.frame,
-            good=progress.good,
-            since=now,
-            best=best,
-            idle=0.0,
-            looked=now,
-            lost=lost,
-        )
+    fresh = Watch(
+        wanted=wanted,
+        frame=service.frame,
+        good=good,
+        since=now,
+        best=best,
+        idle=0.0,
+        looked=now,
+        lost=lost,
+    )
+    if before is None or (before.wanted, before.frame) != (wanted, service.frame):
+        return fresh
     if service.torn:
         return before  # nothing was learned
     if not progress.desired:  # what comes after that are its first tasks
@@ -265,18 +203,9 @@ def watched(service: Service, progress: Progress, before: Watch | None, now: flo
     # A machine that died takes its tasks with it, which says nothing of the version.
     died = bool((before.good & progress.failed) - lost) and service.update not in MOVING
     stuck, idle = _waited(progress, before, gap)
-    return Watch(
-        wanted=progress.wanted,
-        frame=service.frame,
-        good=progress.good,
-        since=before.since if steady else now,
-        best=max(before.best, best),
-        idle=0.0 if best > before.best else idle,
-        looked=now,
-        died=before.died or died,
-        lost=lost,
-        stuck=stuck,
-    )
+    since, idle = before.since if steady else now, 0.0 if best > before.best else idle
+    best, died = max(before.best, best), before.died or died
+    return replace(fresh, since=since, best=best, idle=idle, died=died, stuck=stuck)
 
 
 def _waited(progress: Progress, before: Watch, gap: float) -> tuple[float, float]:
@@ -284,10 +213,11 @@ def _waited(progress: Progress, before: Watch, gap: float) -> tuple[float, float
 
     While tasks are started one look tells nothing of what hinders them.
     """
-    if progress.starts.stuck:
-        return before.stuck + gap, before.idle
-    if progress.starts.starting and progress.starts.hindered:
+    starts = progress.starts
+    if starts.hindered and starts.starting:
         return before.stuck, before.idle + gap
+    if starts.hindered and not starts.ended:
+        return before.stuck + gap, before.idle
     return 0.0, 0.0 if before.stuck else before.idle + gap
 
 
@@ -310,39 +240,18 @@ def settled_at(
 ) -> float:
     """Return when a converged service frees its place in flight, if its tasks stay as they are.
 
-    They must have run for as long as Monitor. So long the engine has watched them before it was
-    done, and that is not waited for once more, as far as the time has passed by our own clock too:
-    somebody may have set the engine's.
+    They must have run for as long as Monitor. The engine waits that long before ``completed``, but
+    with ``continue`` tasks may be younger, and a new leader says it at once. So only the time since
+    a task was last written counts, as far as it has passed by our own clock too.
     """
+    written = [task.written for task in tasks if task.id in watch.good]
+    watched = 0.0
+    if service.update == UpdateState.COMPLETED and all(written):
+        watched = max(0.0, service.update_completed - max(written, default=service.update_started))
     passed = now - memory.met_at(service.id, now, service.update_started)
-    watched = min(_watched_by_engine(service, tasks, watch.good), passed)
-    return watch.since + max(0.0, service.monitor - watched)
-
-
-def _watched_by_engine(service: Service, tasks: Iterable[Task], good: Collection[str]) -> float:
-    """Return for how many seconds the good tasks had run when the engine was done with the update.
-
-    Once the last task is up, the updater waits for as long as Monitor before it says ``completed``.
-    That alone proves nothing of these tasks: with ``continue`` or a ``max_failure_ratio`` they may
-    have been started since then, for others that failed; and a new leader of the swarm says it at
-    once. But a task that the leader has not written since then has run since then.
-    """
-    if service.update != UpdateState.COMPLETED:
-        return 0.0
-    written = [task.written for task in tasks if task.id in good]
-    if not all(written):
-        return 0.0
-    return max(0.0, service.update_completed - max(written, default=service.update_started))
+    return watch.since + max(0.0, service.monitor - min(watched, passed))
 
 
 def time_left(service: Service, watch: Watch, rollout: Rollout) -> float:
     """Return the seconds left for the next good task; the engine's own waiting is added."""
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
-
-
-def overdue_at(service: Service, memory: Memory, rollout: Rollout, now: float) -> float:
-    """Return when an update has taken too long.
-
-    It counts from when it was seen first: when it began is told by the engine's clock.
-    """
-    return memory.met_at(service.id, now, service.update_started) + rollout.timeout

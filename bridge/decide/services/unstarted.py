@@ -14,10 +14,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bridge.decide.services.hung import PATIENCE
-from bridge.decide.services.progress import Progress, Starts
-from bridge.model.cycle.memory import Watch
+from bridge.decide.services.observed import Observed
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
+
+LONGEST_START = 5.0
+"""Seconds for which a task that cannot be started is called ``starting`` at most."""
 
 _NO_IMAGE = re.compile(
     r"no such image|pull access denied|pull rate limit|error pulling image|error from registry"
@@ -69,71 +71,37 @@ class Hindrance:
         return self.reason == Reason.CANNOT_BE_SCHEDULED and not self.up
 
 
-def hindrance_of(
-    service: Service, progress: Progress, watch: Watch, blocked: bool, failure: str
-) -> Hindrance | None:
-    """Return why no process of a roll starts; None where one did, or while it still may.
-
-    1. A process was started: it has converged, a good task died, or one ended by itself.
-    2. The engine tells of no task why it is not started, or has stopped the update, which it does
-       for a task that was refused and never for one that no node takes.
-    3. The engine tells why, and a task may yet start: the orchestrator makes another one for each
-       that was refused, and the scheduler tries again with what no node takes. Once the engine has
-       stopped the update, nothing more comes of it.
-    4. The engine tells why, and it has been so for long enough. Of a roll that was found to be
-       blocked before, that is so at once, unless a task is just being started.
+def hindrance_of(service: Service, seen: Observed, blocked: bool, failure: str) -> Hindrance | None:
+    """Return why no process of a rollout starts; None if one did, or while it still may.
 
     Args:
         blocked: Whether it was found to be blocked before.
-        failure: Why the roll has failed; empty while it may still succeed.
+        failure: Why the rollout has failed; empty while it may still succeed.
     """
-    starts = progress.starts
-    if progress.converged or watch.died or starts.ended:  # 1
+    starts, stopped = seen.progress.starts, service.update in PAUSED
+    if seen.progress.converged or seen.watch.died or starts.ended:
         return None
-    stopped = service.update in PAUSED
-    if not starts.hindered or (stopped and not starts.refused):  # 2
-        return None if stopped else _unexplained(starts, failure)
-    noted = blocked and not starts.starting
-    if not stopped and not noted and _may_yet_start(service, starts, watch, failure):  # 3
-        return None
-    return _explained(service, progress)  # 4
-
-
-def _unexplained(starts: Starts, failure: str) -> Hindrance | None:
-    """Return that no task was started in all the time of a roll, without the engine's words.
-
-    None while the roll may still succeed, and where one is being started or none waits: then it is
-    not the start that has failed.
-    """
-    if not failure or starts.starting or not starts.waiting:
-        return None
-    return Hindrance(Reason.CANNOT_START, f"no task was started ({failure})", starts.up)
-
-
-def _may_yet_start(service: Service, starts: Starts, watch: Watch, failure: str) -> bool:
-    """Return whether a task may yet start of which the engine tells why it has not.
-
-    1. The roll has failed: only a task whose start lasts, since that process runs. One that has
-       just been started is one more try of what does not start.
-    2. Otherwise one that is being started, and any for as long as the engine itself waits between
-       two tasks, and a little more.
-    """
-    if failure:  # 1
-        return starts.lasting
-    return starts.starting or watch.stuck < service.monitor + service.delay + PATIENCE  # 2
-
-
-def _explained(service: Service, progress: Progress) -> Hindrance:
-    """Return the engine's latest words on why a task is not started, and what to do about it.
-
-    Those on a task that was refused come first: only for such a one the engine stops an update.
-    """
-    starts = progress.starts
-    error = max(starts.refused or starts.unplaced, key=lambda task: task.seen).error
+    if (not starts.refused) if stopped else _may_yet_start(service, seen, blocked, failure):
+        return None  # the engine never stops an update for a task that no node takes
+    up = sum(task.running for task in seen.tasks if not task.lost)
+    if not starts.hindered:
+        return Hindrance(Reason.CANNOT_START, f"no task was started ({failure})", up)
+    error = max(starts.hindered, key=lambda task: task.seen).error
     reason, remedy = reason_of(service, error)
-    are = "task runs" if starts.up == 1 else "tasks run"
-    why = f"{error}; {starts.up} of {progress.desired} {are}: {remedy}"
-    return Hindrance(reason, why, starts.up)
+    are = "task runs" if up == 1 else "tasks run"
+    return Hindrance(reason, f"{error}; {up} of {service.desired_tasks} {are}: {remedy}", up)
+
+
+def _may_yet_start(service: Service, seen: Observed, blocked: bool, failure: str) -> bool:
+    """Give Swarm time to replace refused tasks, and to try again with unplaced ones."""
+    starts = seen.progress.starts
+    if not starts.hindered:  # without an error, only a task that waited until the timeout counts
+        return bool(starts.starting) or not (failure and any(t.unstarted for t in starts.tasks))
+    if failure:  # a start that lasts, by the engine's own clock, is a process that runs
+        newest = max(task.seen for task in starts.tasks)
+        return any(newest - task.seen >= LONGEST_START for task in starts.starting)
+    waited = blocked or seen.watch.stuck >= service.monitor + service.delay + PATIENCE
+    return bool(starts.starting) or not waited
 
 
 def reason_of(service: Service, error: str) -> tuple[Reason, str]:
