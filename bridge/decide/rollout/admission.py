@@ -154,15 +154,16 @@ def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     if version is None or binding.alone or binding.urgent:
         return None
     for other in map(case.others.get, quarantines(version, By.SUSPECT)):
-        if other and other is not case.rollout and _can_try(case, other, binding.name):
+        if other and other is not case.rollout and _can_try(case, other, version):
             message = f"{version.docker_name} is first tried alone on {other.service.name}"
             return binding.held(Reason.TRIED_ALONE, f"{message}, which failed on it", waits=True)
     return None
 
 
-def _can_try(case: _Case, rollout: ServiceRollout, secret: str) -> bool:
+def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bool:
     """Return whether a service is healthy, or on its way to a state in which it may be."""
-    if secret not in rollout.bindings or rollout.reruns or rollout.bindings[secret].hold:
+    own, service_id = rollout.bindings.get(suspect.secret), rollout.service.id
+    if not own or own.hold or rollout.reruns or own.target.suspect_for(service_id) != suspect:
         return False
     phase = rollout.status.phase
     stuck = rollout.unhealthy or phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)

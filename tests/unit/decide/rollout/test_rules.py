@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
@@ -14,7 +15,9 @@ from bridge.model.text.times import timestamp
 from tests.support.builders import (
     LIVES,
     NOW,
+    PATH,
     ROLE,
+    actions_of,
     desired_of,
     document,
     generation_secret,
@@ -107,8 +110,9 @@ def reason_of_web(world, memory=Memory()):
         suspected_by_api(GOOD | rolled(back=True), **DIED),
         suspected_by_api(second=BLOCKED),
         suspected_by_api(runs_once=True),
+        suspected_by_api(second=aside(By.SUSPECT, tried=True)),
     ],
-    ids=["unhealthy", "fails after its rollback", "blocked", "job"],
+    ids=["unhealthy", "fails after its rollback", "blocked", "job", "has had its try"],
 )
 def test_a_suspect_that_its_service_cannot_try_holds_no_other_service(world):
     assert reason_of_web(world) == Reason.NEW_VERSION
@@ -179,3 +183,23 @@ def test_exit_code_0_is_an_outage_for_tasks_that_had_baked(exited, written, stat
     assert "exited with 0" in condition.services[0].message
     rotated = plan_of(desired_of("api"), world_of(document(2), db, [api], [task]))
     assert (sent(rotated), reason_of_api(rotated)) == ([], Reason.WOULD_RERUN)
+
+
+@pytest.mark.parametrize("job", [False, True])
+def test_the_paused_update_of_a_job_is_not_woken(job):
+    api = service_of(
+        "api", "db_v2", update=UpdateState.PAUSED, update_message="task t", runs_once=job
+    )
+    task = task_of(api, "db_v2", id="t", state="orphaned")
+    world = world_of(document(2), versions("db", GOOD, rolled("db_v1")), [api], [task])
+    assert bool(actions_of(plan_of(desired_of("api"), world), WakeUpdater)) != job
+
+
+def test_a_rollback_of_this_cycle_counts_among_the_services_under_way():
+    web = {"vault-bridge.roll.id-web": RollRecord(before=(), index=1, at="t").write()}
+    secrets = versions("db", GOOD, FAILED) + versions("key", web, {})
+    services = [service_of("api", "db_v2", **DIED), service_of("web", "key_v1", **MOVES)]
+    world = world_of({PATH: document(2), KEY: document(2)}, secrets, services)
+    desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "web", path=KEY)])
+    (hold,) = plan_of(desired, without_tasks(world)).holds
+    assert hold.message.endswith("max_in_flight is 1, and 2 services are under way")
