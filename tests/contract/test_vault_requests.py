@@ -4,8 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from bridge.errors import LoginRefused, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, Custody
+from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import AppRole, Custody, TokenFile, VaultSettings
+from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents
 from bridge.sources.kv.source import KvPath
 from tests.contract.test_vault_answers import PATH, approle, session
@@ -85,3 +86,25 @@ def test_only_the_host_of_a_redirect_is_shown(server, tmp_path, target):
     ):
         vault.kv.metadata(PATH, patient=False)
     assert "c4n4ry" not in str(refused.value)
+
+
+def test_a_policy_may_allow_only_the_parameters_that_are_needed(lab):
+    policy = """
+        path "auth/token/create/absent" {
+          capabilities = ["update"]
+          allowed_parameters = { ttl = [], meta = [], display_name = [] }
+        }
+        path "sys/leases/renew" {
+          capabilities = ["update"]
+          allowed_parameters = { lease_id = [] }
+        }"""
+    lab.vault.policy(lab.name("narrow"), policy)
+    token = lab.vault.make_token(lab.name("narrow"), no_default_policy=True)
+    settings = VaultSettings(
+        address=lab.vault.address, auth=TokenFile(""), custody=Custody("absent", 60)
+    )
+    with closing(Vault.with_token(settings, token)) as vault:
+        with pytest.raises(VaultRefused, match="unknown role"):
+            vault.leases.issue(ROLE, {})
+        with pytest.raises(VaultRefused, match="lease not found"):
+            vault.leases.renew("database/creds/app/absent")

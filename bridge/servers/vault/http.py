@@ -26,6 +26,7 @@ from urllib.parse import urlencode
 import requests
 from hvac.adapters import JSONAdapter, RawAdapter
 from hvac.api import auth_methods, secrets_engines, system_backend
+from hvac.utils import remove_nones
 
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
@@ -124,7 +125,8 @@ class Api(JSONAdapter):
             method, url = "get", f"{url}?list=true"
         elif options.get("params"):
             url += f"?{urlencode(options['params'])}"
-        return self._send(method, url.removeprefix("/v1/"), options.get("json"))
+        body = options.get("json")  # a policy's `allowed_parameters` refuses even a null
+        return self._send(method, url.removeprefix("/v1/"), body and dict(remove_nones(body)))
 
 
 class Http:

@@ -25,6 +25,8 @@ __all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
 LONGEST = "87600h"
 """Increment for a custody token. Vault cuts it to its own maximum, which is then the hard end."""
 
+_UNSET: Json = dict.fromkeys(("no_parent", "no_default_policy", "renewable", "num_uses"))
+"""hvac would send its defaults for these, which a policy may deny."""
 
 _REFUSED_STATEMENT = re.compile(
     r"ERROR: .*? \(SQLSTATE (?!08|53|57|58)\w{5}\)|Error \d+ \((?!08)\w{5}\): .*?(?=\)?$)"
@@ -139,6 +141,7 @@ class Leases:
                 ttl=f"{custody.provisional_ttl:.0f}s",
                 meta=meta,
                 display_name="vault-bridge",
+                **_UNSET,
             )
         except HttpError as error:
             raise VaultRefused(
@@ -180,14 +183,11 @@ class Leases:
         except HttpError as error:
             if error.not_found and not error.errors:
                 return None
+            denied = f"the bridge's token may not read the token role {self._custody.token_role}"
             if error.forbidden:
-                raise VaultRefused(
-                    Reason.PERMISSION_DENIED,
-                    f"the bridge's token may not read the token role {self._custody.token_role}",
-                ) from None
-            raise VaultRefused(
-                Reason.VAULT_REFUSED, f"Vault answered {error.text} at {error.place}"
-            ) from None
+                raise VaultRefused(Reason.PERMISSION_DENIED, denied) from None
+            message = f"Vault answered {error.text} at {error.place}"
+            raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
     # --- leases ----------------------------------------------------------------------------------
 
