@@ -497,3 +497,12 @@ def test_the_leases_of_a_pipeline_are_renewed_until_a_newer_one_is_good() -> Non
     model = at_rest(["rollback", "pause"], kind="pipeline")
     model.a_whole_rotation("db", POISON, "")
     model.teardown()
+
+
+def test_no_rollback_goes_to_a_lease_that_was_just_not_found(model: LeasedModel) -> None:
+    model.seconds_pass(60)
+    model.rotate("mq", POISON, "")
+    model.time_passes(5)
+    assert model.look().mirrors_of("default", "mq")[0].quarantined
+    model.somebody_revokes("mq", back=1, custody=False)
+    model.teardown()

@@ -43,10 +43,12 @@ def mint(
     last = max((m.identity.version for m in target.own), default=0)
     taken = known.swarm.secret_by_lower_name
     version = next(n for n in count(last + 1) if f"{secret.name}_v{n}".lower() not in taken)
-    in_use = (g.mirror.leased for g in found if g.live and not _is_left(g.mirror, known))
+    live = [g.mirror for g in found if g.live]
+    kept = [mirror for mirror in live if not _is_left(mirror, known)]
+    in_use = kept or [mirror for mirror in live if mirror.id in known.swarm.services_by_secret]
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
-        next(in_use, newest.leased if newest else None),
+        in_use[0].leased if in_use else None,
         vanished=bool(found) and found[0].stage == Stage.VANISHED,
     )
     document = known.vault.paths.get(secret.source)

@@ -285,3 +285,11 @@ def test_a_split_pair_is_held_with_the_commands_that_join_it() -> None:
     plan = planned(replace(seen, swarm=replace(seen.swarm, services=services)))
     assert not mints(plan)
     assert any("`vault-bridge retry db`" in hold.message for hold in plan.holds if not hold.waits)
+
+
+def test_the_free_role_is_next_where_only_a_failed_generation_is_in_use() -> None:
+    mark = {aside_label("id-api"): Quarantine(By.SERVICE, timestamp(NOW - DAY), "").write()}
+    made = password(1, "b", 3 * DAY, good=False), password(2, "a", 2 * DAY, good=False)
+    secrets = (replace(secret, labels={**secret.labels, **mark}) for secret in made)
+    seen = world({"a": 2 * DAY, "b": 3 * DAY}, *secrets, on="db_v1")
+    assert mints(planned(seen)) == [("a", True, Reason.NEW_GENERATION)]
