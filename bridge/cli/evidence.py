@@ -8,7 +8,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, cast
 
@@ -89,7 +89,7 @@ def evidence(
     the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
     if input was not understood, or if it has no record.
     """
-    from bridge.evidence.chain import verify
+    from bridge.evidence.chain import Fault, verify
     from bridge.evidence.reader import RecordFilter
 
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
@@ -107,6 +107,9 @@ def evidence(
                 " something",
             )
         verdict = verify(lines, asked.head, partial=partial, check=asked.check)
+    if public_key and not verdict.signed and not verdict.faults:
+        why = "it has signed no record: the log was rewritten, or is not signed yet"
+        verdict = replace(verdict, faults=(Fault(str(public_key), why),))
     wanted = RecordFilter(secret, service, since, until)
     _must_be_known(wanted, verdict.records, found)
     words = [*asked.words, *_signed(verdict, asked.verifier)]

@@ -49,6 +49,7 @@ def test_what_an_auditor_asks(quick: Scene) -> None:
     said = bash(script_of(_PAGE, *rest), quick.folder, environ)
     found = json.loads(said[said.index("{\n") :])
     assert found["whole"]
+    assert found["signed"]
     assert {record["version"] for record in found["records"] if "version" in record} == {1, 2}
     page = (quick.folder / "rotations-q3.md").read_text()
     assert "## Is the evidence whole?" in page

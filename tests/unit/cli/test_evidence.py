@@ -240,3 +240,12 @@ def test_what_a_bridge_writes_meanwhile_is_not_missing(
     done = _run("-c", str(config), str(file))
     assert "Whole: 2 records." in done.stderr
     assert "which has record 2" in done.stderr
+
+
+def test_a_log_without_signatures_does_not_pass_a_public_key(file):
+    """Whoever rewrites the chain can leave the signatures out."""
+    key = file.with_name("audit.pub")
+    key.write_text("A" * 43 + "=")
+    done = _run("--offline", "--public-key", str(key), str(file))
+    assert done.exit_code == 3
+    assert "Whole:" not in done.stderr
