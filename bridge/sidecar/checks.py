@@ -34,6 +34,10 @@ def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
     if http and http.local and not deployment.stack.publishes:
         message = "only the bridge's own container reaches it: see `vault-bridge init --publish`"
         yield Finding(Level.WARNING, "http.listen", message)
+    wanted = {f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services}
+    for name in sorted(deployment.services.keys() - wanted):
+        message = f"it is not in the stack file, but keeps running: `docker service rm {name}`"
+        yield Finding(Level.WARNING, name, message)
 
 
 def _files(deployment: Deployment, config: str) -> Iterator[tuple[str, str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import subprocess
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -13,6 +14,7 @@ from bridge.cli import cli
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.report.policy.engine import haproxy
+from bridge.sidecar.checks import check_stack
 from bridge.sidecar.deployment import GENERATED, config_content, updated_rules
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.progress import DeployFailed, waiting_for
@@ -60,6 +62,22 @@ def test_a_broken_stack_file_is_named(tmp_path, text):
     (tmp_path / "bridge.yml").write_text(text)
     with pytest.raises(ConfigError, match=r"bridge\.yml"):
         read_stack(tmp_path / "bridge.yml", {})
+
+
+def test_a_service_that_left_the_stack_file_is_named(tmp_path):
+    """`docker stack deploy` leaves it running, with its published port."""
+    init(tmp_path, "--write-stack")
+    config = f"{tmp_path}/bridge.yaml"
+    deployment = Mock(
+        configuration=load(config, {}),
+        stack=read_stack(tmp_path / "bridge.yml", {"BRIDGE_IMAGE": "any"}),
+        services={"b_bridge": {}, "b_proxy": {}, "b_status": {}},
+        launcher=Mock(stack="b"),
+        engine=Mock(leader=lambda _: None),
+        deployed_content=None,
+        rotated=(),
+    )
+    assert [finding.where for finding in check_stack(deployment, config)] == ["b_status"]
 
 
 def test_included_files_are_deployed(tmp_path):
