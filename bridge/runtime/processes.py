@@ -35,7 +35,7 @@ def this_host() -> str:
 
 
 def this_account() -> str:
-    """Return the account that runs this process, and its host, for people: ``alice@manager-1``.
+    """Return the account that runs this process, and its host, for people: ``ops@manager-1``.
 
     With ``sudo`` it is the account before. It is a claim and no proof, since the user can set it.
     In a container the account says nothing, so the launcher declares it as ``$BRIDGE_OPERATOR``.

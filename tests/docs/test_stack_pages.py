@@ -146,7 +146,7 @@ class Site:
         self.sh(script_of(STACK, "Run commands"))
         assert self.swarm.read("shop_api", "db_password") == ["first"] * 2
         self.sh("docker service logs --raw bridge_bridge > log.jsonl 2>&1")
-        assert "alice@m1 (declared)" in self.sh("vault-bridge evidence log.jsonl")
+        assert "ops@m1 (declared)" in self.sh("vault-bridge evidence log.jsonl")
 
     def update_image(self):
         for engine in map(self.nodes.engine, self.nodes.names):

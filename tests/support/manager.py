@@ -35,7 +35,7 @@ class Manager:
         (tools / "vault").symlink_to(vault_binary())
         (tools / "docker").symlink_to(str(shutil.which("docker")))
         path = f"{tools}:/usr/local/bin:{os.defpath}"
-        self.environ = {"PATH": path, "HOME": str(home), "SUDO_USER": "alice", **environ}
+        self.environ = {"PATH": path, "HOME": str(home), "SUDO_USER": "ops", **environ}
         self.sh(_PRIVATE)
 
     def sh(self, script: str, code: int = 0) -> str:

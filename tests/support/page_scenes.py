@@ -383,7 +383,7 @@ def failed() -> Scene:
     scene.kv("partner_api_key", "partner_gateway", current=3, age=60 * DAY, document=denied)
     scene.kv("legacy_ftp_password", "legacy_sync", current=6, age=200 * DAY)
     scene.pauses["legacy_ftp_password"] = Pause(
-        timestamp(NOW - 2 * DAY), "partner moves hosts until Friday, ask Dana (CHG-4711)", "dana"
+        timestamp(NOW - 2 * DAY), "partner moves hosts until Friday (CHG-4711)", "ops"
     )
     scene.kv("feature_flags_token", "shop_web", "no_such_service", current=2, age=4 * DAY)
     scene.services.pop("no_such_service")

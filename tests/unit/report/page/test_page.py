@@ -156,13 +156,13 @@ def test_one_banner_tells_of_a_sealed_vault_and_no_row_repeats_it() -> None:
 
 def test_what_concerns_the_bridge_itself_is_a_banner() -> None:
     scene = page_scenes.fine()
-    scene.pauses[""] = Pause(timestamp(NOW - DAY), "migration, ask Dana")
+    scene.pauses[""] = Pause(timestamp(NOW - DAY), "migration, see CHG-4711")
     known = scene.known(refused=("bridge.yaml:3 poll: unknown key",))
     assert known.seen
     known = replace(known, seen=replace(known.seen, credential_ends=NOW + 2 * DAY))
     found = {banner.title: banner.text for banner in seen(known).banners}
     assert "unknown key" in found["The new configuration is invalid"]
-    assert "ask Dana" in found["Paused by an operator"]
+    assert "see CHG-4711" in found["Paused by an operator"]
     assert "The bridge's own credential expires in 2d" in found
     assert len(found) == 3
 
@@ -261,7 +261,7 @@ def test_what_failed_says_what_to_do_and_who_wrote_what_down() -> None:
     paused = rows(seen(page_scenes.failed()))["legacy_ftp_password"].details
     assert paused
     assert [(m.what, m.at, m.why) for m in paused.marks] == [
-        ("Operator dana: pause of this secret", NOW - 2 * DAY, paused.marks[0].why)
+        ("Operator ops: pause of this secret", NOW - 2 * DAY, paused.marks[0].why)
     ]
     assert "CHG-4711" in paused.marks[0].why
 
