@@ -175,7 +175,9 @@ class Connection:
                 if message := _error_message(answer):
                     raise requests.exceptions.HTTPError(message)
                 yield {}
-                for line in answer.iter_lines():
+                # Behind a proxy that does not chunk, a read waits until it has its full size.
+                chunked = "chunked" in answer.headers.get("Transfer-Encoding", "").lower()
+                for line in answer.iter_lines(512 if chunked else 1):
                     if line:
                         yield json.loads(line)
         except _TROUBLE as error:

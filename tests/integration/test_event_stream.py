@@ -1,0 +1,21 @@
+"""Events reach the bridge at once through a proxy that does not chunk the stream."""
+
+import queue
+import threading
+from contextlib import closing
+
+from bridge.config import load
+from bridge.model.content.payload import Concealed
+from bridge.servers.swarm import Swarm
+
+
+def test_a_single_event_is_not_held_back_until_more_follow(lab):
+    lab.secret("db", {})
+    lab.through_proxies()
+    settings = load(str(lab.write_config()), {}).settings.docker
+    with closing(Swarm(settings)) as listener, closing(Swarm(settings)) as writer:
+        events, heard = listener.events(), queue.Queue()
+        assert next(events) == {}
+        threading.Thread(target=lambda: heard.put(next(events)), daemon=True).start()
+        writer.create_secret(lab.name("one"), Concealed(b"x"), {})
+        assert heard.get(timeout=15)["Type"]
