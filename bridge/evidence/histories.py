@@ -9,12 +9,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from bridge.evidence.chain import Record
-from bridge.evidence.overlap import Window, in_use_after, windows_of
+from bridge.evidence.overlap import in_use_after, windows_of
 from bridge.evidence.reader import moment_of
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment
+from bridge.model.versions.overlap import Window
 
 _TROUBLE = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _MADE = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}

@@ -9,33 +9,18 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
 from bridge.evidence.chain import Record
 from bridge.evidence.reader import moment_of
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.versions.overlap import Step, Window, windows
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
 _ENDS = frozenset((Event.CREDENTIAL_ENDED, Event.LEASE_REVOKED))
 _LEFT = frozenset((Event.UNUSED, Event.PRUNED))
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class Window:
-    """A period in which two versions were in use. Times are seconds since the epoch.
-
-    Attributes:
-        rotation: Name of the rotation whose roll began it.
-        end: None while it lasts, or if the records do not show it.
-        left: Versions that no service had any more at its end.
-    """
-
-    rotation: str
-    begin: float
-    end: float | None = None
-    left: frozenset[int] = frozenset()
 
 
 def windows_of(records: Sequence[Record]) -> tuple[Window, ...]:
@@ -49,7 +34,7 @@ def windows_of(records: Sequence[Record]) -> tuple[Window, ...]:
     for at, record in sorted(done, key=lambda each: each[0]):
         if record.get("act") in _ENDS:
             ends.setdefault(record.get("version"), []).append(at)
-    found = [*_windows(done)]
+    found = [*windows(_steps(done))]
     later = [*(window.begin for window in found[1:]), inf]
     return tuple(_until_ended(w, ends, most) for w, most in zip(found, later, strict=False))
 
@@ -74,32 +59,16 @@ def _in_use(
         yield at, record, frozenset[int]().union(*held.values())
 
 
-def _windows(done: Sequence[tuple[float, Record]]) -> Iterator[Window]:
-    window: Window | None = None
-    seen, over = set[int](), set[object]()
+def _steps(done: Sequence[tuple[float, Record]]) -> Iterator[Step]:
+    over = set[object]()
     for at, record, used in _in_use(done):
         if record.get("act") in _ENDS:
             over.add(record.get("version"))  # perhaps while services still had it
         elif record.get("act") == Event.MINTED and record.get("reason") == Reason.LEASE_VANISHED:
             over |= used  # somebody had ended it in Vault
-        versions = used - over
-        if len(versions) > 1:
-            rotation = str(record.get("rotation", ""))
-            if window and record.get("act") == Event.ROLLING and _is_newer(record, seen):
-                yield replace(window, end=at)  # from here on, it is the newer rotation's period
-                window, seen = None, set()
-            seen |= versions
-            window = window or Window(rotation=rotation, begin=at)
-        elif window:
-            yield replace(window, end=at, left=frozenset(seen - versions))
-            window, seen = None, set()
-    if window:
-        yield window
-
-
-def _is_newer(record: Record, versions: set[int]) -> bool:
-    version = record.get("version")
-    return isinstance(version, int) and version > max(versions)
+        version = record.get("version") if record.get("act") == Event.ROLLING else None
+        rotation = str(record.get("rotation", ""))
+        yield Step(at, used - over, rotation, version if isinstance(version, int) else None)
 
 
 def _at_first(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from bridge.encode import markdown, markdown_code
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
-from bridge.evidence.overlap import Window
 from bridge.evidence.reader import RecordFilter
 from bridge.model.text.times import duration_text, known_moment, timestamp
 from bridge.model.vault.view import writer_of
+from bridge.model.versions.overlap import Window
 from bridge.report.terminal.rows import few
 
 COLUMNS = (

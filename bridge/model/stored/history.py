@@ -140,16 +140,15 @@ class VersionHistory:
             text = f"{name} -> {other}" if failed else f"{other} -> {name}"
         return Move(text, moment(record.at), record.started, failed)
 
-    def overlap(self, older: VersionHistory) -> Span | None:
-        """Return when it and an older version were both valid; without a lease, both in use.
+    def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> Span:
+        """Return when it was valid; without a lease, when it was in use. It begins at 0 if unknown.
 
         Only for a lease does the bridge know how long a value is accepted.
         """
         version = self.version
         if version.leased:
-            since: float | None = moment(version.identity.created, version.created)
-            ends = [older.ended, self.ended]
-        else:
-            since, ends = self.started, [older.ended, known_moment(version.good), self.quarantined]
-        until = min(filter(None, ends), default=None)
-        return None if since is None or (until and until <= since) else Span(since, until)
+            return Span(moment(version.identity.created, version.created), self.ended)
+        ends = [self.ended, *(known_moment(each.good) for each in newer)]
+        until = min(filter(None, (*ends, None if in_use else self.quarantined)), default=None)
+        since = min(filter(None, (self.started, known_moment(version.good))), default=0.0)
+        return Span(since, until)

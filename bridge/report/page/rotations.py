@@ -5,15 +5,16 @@ Events are minutes or months apart, so distances on the axis grow with the logar
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
-from math import log1p
+from math import inf, log1p
 
 from bridge.model.stored.history import Span, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import known_moment, moment
 from bridge.model.vault.view import KvDocument, writer_of
 from bridge.model.versions.identity import Identity
+from bridge.model.versions.overlap import Step, windows
 from bridge.model.versions.source import Source
 from bridge.report.page.times import ago, span
 from bridge.report.page.view import Band, Lane, Rotation, Segment, Tick, Timeline
@@ -23,19 +24,36 @@ MOST = 6
 
 
 def rotations_of(
-    mirrors: Sequence[SecretVersion], paths: Mapping[Source, object]
+    mirrors: Sequence[SecretVersion], paths: Mapping[Source, object], in_use: Collection[str] = ()
 ) -> tuple[Rotation, ...]:
     """Return the last rotations, newest first.
 
     Args:
         mirrors: Mirrored versions of one secret, newest first.
         paths: What Vault has at each path, as far as it was read.
+        in_use: Ids of the Docker secrets that tasks have.
     """
-    pairs = zip(mirrors[:MOST], (*mirrors[1:], None), strict=False)
-    return tuple(_rotation(m, older, _written_by(m.identity, paths)) for m, older in pairs)
+    steps = _steps(mirrors[: MOST + 1][::-1], in_use)
+    both = {window.rotation: Span(window.begin, window.end) for window in windows(steps)}
+    return tuple(
+        _rotation(m, both.get(m.id), _written_by(m.identity, paths)) for m in mirrors[:MOST]
+    )
 
 
-def _rotation(mirror: SecretVersion, older: SecretVersion | None, by: str) -> Rotation:
+def _steps(versions: Sequence[SecretVersion], in_use: Collection[str]) -> Iterator[Step]:
+    """Yield each start and end of versions, oldest first. Numbers may repeat, so places count."""
+    lives = {}
+    for place, each in enumerate(versions):
+        life = VersionHistory(each).lifetime(versions[place + 1 :], in_use=each.id in in_use)
+        if life.since or not place:  # else no service is known to have had it
+            lives[place] = life.since, life.until or inf
+    starts = {since: place for place, (since, _) in lives.items()}
+    for at in sorted({at for life in lives.values() for at in life} - {inf}):
+        live = frozenset(place for place, (since, until) in lives.items() if since <= at < until)
+        yield Step(at, live, versions[max(live, default=0)].id, starts.get(at))
+
+
+def _rotation(mirror: SecretVersion, both: Span | None, by: str) -> Rotation:
     history = VersionHistory(mirror)
     return Rotation(
         version=mirror.identity.version,
@@ -46,7 +64,7 @@ def _rotation(mirror: SecretVersion, older: SecretVersion | None, by: str) -> Ro
         begun=history.started,
         good=known_moment(mirror.good),
         ended=history.ended,
-        both=history.overlap(VersionHistory(older)) if older else None,
+        both=both,
         aside=mirror.quarantined,
     )
 

@@ -115,7 +115,7 @@ def _setback(condition: Condition, scene: Scene) -> str:
 def details_of(condition: Condition, scene: Scene) -> Details:
     """Return the details of one secret, which are shown when its row is opened."""
     name, mirrors = condition.name, scene.mirrors_of(condition.name)
-    rotations = rotations_of(mirrors, scene.world.vault.paths)
+    rotations = rotations_of(mirrors, scene.world.vault.paths, scene.world.swarm.live_ids)
     secret = scene.secrets.get(name)
     source = secret.source if secret else mirrors[0].identity.source if mirrors else None
     standing = _standing(condition, scene)

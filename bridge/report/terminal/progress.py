@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from bridge.decide.services.progress import progress_of
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
@@ -198,7 +199,7 @@ def _roll(
         desired=tasks.desired,
         targets=targets,
         back=back,
-        bakes=condition.reason == Reason.BAKING,
+        bakes=condition.phase == Phase.BAKING,
         note=_note(condition, back=back),
     )
 

@@ -10,6 +10,7 @@ from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import BLOCKED, GOOD, ROLL
+from bridge.report.page.rotations import rotations_of
 from tests.support.builders import NOW, reference, secret_of
 
 START, END = timestamp(NOW - 60), timestamp(NOW)
@@ -61,7 +62,8 @@ def test_setbacks_are_quarantines_and_then_blocks():
     ],
 )
 def test_the_overlap_runs_from_the_first_rollout_until_the_version_is_good(labels, expected):
-    assert history(2, labels).overlap(history(1, {})) == expected
+    newest, _ = rotations_of((history(2, labels).version, history(1, {}).version), {})
+    assert newest.both == expected
 
 
 @pytest.mark.parametrize(

@@ -316,6 +316,8 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     (newest, _) = _rotations(failed, kept)
     assert newest.aside
     assert newest.both == Span(NOW - 290, NOW - 180)
+    # Another service has converged on it, and keeps it.
+    assert rotations_of((failed, kept), {}, {failed.id})[0].both == Span(NOW - 290, None)
 
 
 def test_the_drawing_has_a_lane_for_each_version_and_stays_within_its_box() -> None:

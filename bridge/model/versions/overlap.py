@@ -1,0 +1,50 @@
+"""The periods in which several versions of a secret were live, for the page and the evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """The versions that are live after an event; ``rolled_out`` is the one that it rolls out."""
+
+    at: float
+    versions: frozenset[int]
+    rotation: str = ""
+    rolled_out: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Window:
+    """A period in which two versions were in use. Times are seconds since the epoch.
+
+    Attributes:
+        rotation: Name of the rotation whose roll began it.
+        end: None while it lasts, or if the records do not show it.
+        left: Versions that no service had any more at its end.
+    """
+
+    rotation: str
+    begin: float
+    end: float | None = None
+    left: frozenset[int] = frozenset()
+
+
+def windows(steps: Iterable[Step]) -> Iterator[Window]:
+    """Yield the periods with several versions. The rollout of a newer one begins the next."""
+    window: Window | None = None
+    seen = set[int]()
+    for step in steps:
+        if len(step.versions) > 1:
+            if window and step.rolled_out is not None and step.rolled_out > max(seen):
+                yield replace(window, end=step.at)
+                window, seen = None, set()
+            seen |= step.versions
+            window = window or Window(rotation=step.rotation, begin=step.at)
+        elif window:
+            yield replace(window, end=step.at, left=frozenset(seen - step.versions))
+            window, seen = None, set()
+    if window:
+        yield window
