@@ -67,7 +67,7 @@ def _reverted_with_a_candidate(failure: Failure, version: SecretVersion) -> bool
 
 
 def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
-    """Match if it replaced a version that never baked, while another secret waits.
+    """Match if the service was unhealthy or had never baked before, while another secret waits.
 
     That secret may be the cause although its version is good: a value can fail after ``bake``.
     """
@@ -78,7 +78,8 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
     versions = rollout.bindings[version.secret].target.mirrors
     never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
     waiting = (name for name, b in rollout.bindings.items() if b.swap and name != version.secret)
-    return never_baked and any(not pause_of(rollout.context.swarm.pauses, n) for n in waiting)
+    unwell = never_baked or _unhealthy_before(failure, version)
+    return unwell and any(not pause_of(rollout.context.swarm.pauses, n) for n in waiting)
 
 
 def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.cycle.actions import WakeUpdater
+from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import Gone, Unknown
-from bridge.model.stored.marks import Blocked, By, RollRecord
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from tests.support.builders import (
@@ -203,3 +203,11 @@ def test_a_rollback_of_this_cycle_counts_among_the_services_under_way():
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "web", path=KEY)])
     (hold,) = plan_of(desired, without_tasks(world)).holds
     assert hold.message.endswith("max_in_flight is 1, and 2 services are under way")
+
+
+@pytest.mark.parametrize(("keys", "by"), [((GOOD,), By.SERVICE), ((GOOD, {}), By.SUSPECT)])
+def test_a_version_gets_another_try_if_the_cure_of_an_unhealthy_service_may_be_waiting(keys, by):
+    record = RollRecord(before=(), index=1, at="t", unhealthy=True)
+    db = versions("db", GOOD, {"vault-bridge.roll.id-api": record.write()})
+    (note,) = actions_of(plan_for(db, versions("key", *keys), "db_v2", "key_v1", **DIED), Annotate)
+    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == by
