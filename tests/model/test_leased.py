@@ -140,8 +140,10 @@ class LeasedModel(LeasedMachine):
         now, used, failures = self.clock(), self.in_use(), self._failures[failed.secret]
         valid = [mirror for mirror in own if self.is_valid(mirror)]
         locked_out = any(m.id in used for m in own if m not in valid)
-        locked_out |= all(mirror.asides and not mirror.good for mirror in valid)
-        if now - failed.created >= TIMEOUT and (failures < 3 or locked_out):
+        locked_out |= all(m.asides and not m.good for m in valid if m.id != failed.id)
+        if locked_out and now // TIMEOUT > failed.created // TIMEOUT:
+            return
+        if failures < 3 and now - failed.created >= TIMEOUT:
             return
         lives = (self.credential(mirror) for mirror in valid)
         expiring = [
@@ -203,8 +205,8 @@ class LeasedModel(LeasedMachine):
                 self.swarm.spoil(mirror.id, POISON)
         if users and not self.needs_people(name):
             assert self.calm_for(name) <= RECOVERY, (mirror, users, self.plan)
-        elif self.crashes:
-            self.troubled(*users)
+        if self.crashes and (self.needs_people(name) or self.trouble_at.get(name) == self.clock()):
+            self.troubled(*users)  # no other secret can be rolled out to them either
 
     def calm_for(self, name: str) -> float:
         """Return the seconds since an outage, or since trouble of a secret or of its services."""
@@ -505,4 +507,14 @@ def test_no_rollback_goes_to_a_lease_that_was_just_not_found(model: LeasedModel)
     model.time_passes(5)
     assert model.look().mirrors_of("default", "mq")[0].quarantined
     model.somebody_revokes("mq", back=1, custody=False)
+    model.teardown()
+
+
+def test_a_service_that_lost_two_credentials_gets_both_in_one_update() -> None:
+    """Swarm rolls back an update that replaces only one of them."""
+    model = at_rest(["rollback", "rollback"], crashes=True)
+    model.falls_ill("b")
+    for name in LEASED:
+        model.somebody_revokes(name, back=0, custody=False)
+        model.seconds_pass(12)
     model.teardown()

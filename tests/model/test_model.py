@@ -201,6 +201,7 @@ class Model(Machine):
         for node in ("n2", "n3"):
             self.swarm.node_up(node)
         operator = Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
+        self.seconds_pass(3)  # a rollback by hand can be resumed only once it was seen
         for _ in ("pauses", "rollbacks"):
             operator.resume("", "")
 
@@ -313,8 +314,9 @@ def test_what_an_operator_went_back_to_outlasts_its_services(model: Model) -> No
     model.teardown()
 
 
-def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() -> None:
-    """The service crashes on it, and is up just when the next version of another secret comes."""
+@pytest.mark.parametrize("wait", [0, 1])
+def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed(wait: int) -> None:
+    """The service crashes on it, and is up or down when the next version of another secret comes."""
     model = Model()
     model.begin(
         actions=("pause", "continue", "pause"),
@@ -330,6 +332,7 @@ def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed() ->
     model.rotate("key", POISON)
     model.time_passes(10)
     model.deployed_again("b", replicas=1, away=0, same=True)
+    model.time_passes(wait)
     model.teardown()
 
 
@@ -405,3 +408,15 @@ def test_a_path_that_begins_anew_is_followed_while_another_is_gone(model: Model)
     model.gone("key", again=False)
     model.gone("db", again=True)
     model.teardown()
+
+
+def test_a_suspect_on_a_sick_service_holds_no_healthy_one() -> None:
+    """I8."""
+    model = Model()
+    model.begin(("pause",) * 3, (1, 1, 1), in_flight=1, everybody=False, lags=False, keep=1)
+    model.cycles_come_to_rest()
+    model.falls_ill("b")
+    model.rotate("db", "good")
+    model.rotate("key", "good")
+    model.seconds_pass(100)
+    assert {service for service, _ in model.left_behind()} == {"b"}

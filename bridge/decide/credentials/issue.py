@@ -12,7 +12,7 @@ from bridge.decide.credentials.usable import failed, is_suspect
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument
+from bridge.model.stored.leased import NEVER_ROTATED, Leased, StaticDocument
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import moment, timestamp
@@ -43,12 +43,9 @@ def mint(
     last = max((m.identity.version for m in target.own), default=0)
     taken = known.swarm.secret_by_lower_name
     version = next(n for n in count(last + 1) if f"{secret.name}_v{n}".lower() not in taken)
-    live = [g.mirror for g in found if g.live]
-    kept = [mirror for mirror in live if not _is_left(mirror, known)]
-    in_use = kept or [mirror for mirror in live if mirror.id in known.swarm.services_by_secret]
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
-        in_use[0].leased if in_use else None,
+        _in_use(found, known),
         vanished=bool(found) and found[0].stage == Stage.VANISHED,
     )
     document = known.vault.paths.get(secret.source)
@@ -81,6 +78,14 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
     never = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
     second = next((name for name in document.roles if name != first), None)
     return (second, second in never) if second and first in never else (first, False)
+
+
+def _in_use(found: Sequence[Generation], known: Context) -> Leased | None:
+    """Return the credential that services stay on; a failed one if they have no other."""
+    live = [g.mirror for g in found if g.live]
+    kept = [mirror for mirror in live if not _is_left(mirror, known)]
+    used = kept or [mirror for mirror in live if mirror.id in known.swarm.services_by_secret]
+    return used[0].leased if used else None
 
 
 def _is_left(mirror: SecretVersion, known: Context) -> bool:

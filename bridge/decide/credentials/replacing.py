@@ -282,14 +282,7 @@ def _waits_for_former(live: Sequence[Generation], known: Context) -> Hold | None
 def _after_failure(
     found: Sequence[Generation], known: Context, *, alone: bool
 ) -> tuple[Reason, str] | Hold:
-    """Return the next try after a failure, or the hold until then.
-
-    Each try restarts healthy services too, so there is a budget (I11). The earliest time counts:
-
-    1. ``MOST_TRIES`` in a row, with a pause of one timeout and then two.
-    2. ``LAST_TRIES`` before a credential in use expires.
-    3. One for each timeout while a service has no valid credential to return to.
-    """
+    """Return the next try after a failure, or the hold until then."""
     newest, timeout, now = found[0].mirror, known.rollout.timeout, known.now
     name, tries = newest.secret, newest.leased.tries if newest.leased else 1
     forced = forced_from(found[0], timeout)
@@ -297,16 +290,11 @@ def _after_failure(
         return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(found[0].hard_end)}"
     marks = failures_of(newest)
     since = max(known.memory.since(newest.id, moment(mark.at), now) for mark in marks)
-    used = [g for g in found if _is_needed(g.mirror, known.swarm)]
-    spent, locked_out = tries >= MOST_TRIES, alone or any(g.over for g in used)
-    until = min(
-        inf if spent else since + timeout * tries,  # 1
-        *(at for at in _last_tries(used, timeout) if at > since or not spent),  # 2
-        since + timeout if locked_out else inf,  # 3
-    )
+    used = _depended_on(found, known.swarm)
+    until = _next_try(since, tries, used, timeout, alone=alone)
     if until <= now:
         return Reason.NEW_GENERATION, f"{newest.docker_name} failed, and this is try {tries + 1}"
-    if spent and not locked_out:
+    if tries >= MOST_TRIES and not (alone or _is_locked_out(used)):
         message = (
             f"{tries} generations failed one after the other ({marks[0].why}):"
             f" `vault-bridge rotate {name}` tries again"
@@ -320,9 +308,35 @@ def _after_failure(
     return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 
 
-def _is_needed(mirror: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a service depends on a generation; a new one is of no help to a job."""
-    return any(not service.reruns for service in swarm.services_by_secret.get(mirror.id, ()))
+def _next_try(
+    since: float, tries: int, used: Sequence[Generation], timeout: float, *, alone: bool
+) -> float:
+    """Return when a failed generation is followed by another; infinity for never.
+
+    Each try restarts healthy services too, so there is a budget (I11). The earliest time counts:
+
+    1. ``MOST_TRIES`` in a row, with a pause of one timeout and then two.
+    2. ``LAST_TRIES`` before a credential in use expires.
+    3. One for each timeout while a service has no valid credential to return to. In a lockout all
+       secrets try at the same moments: a service that lost two needs both in one update.
+    """
+    spent = tries >= MOST_TRIES
+    return min(
+        inf if spent else since + timeout * tries,  # 1
+        *(at for at in _last_tries(used, timeout) if at > since or not spent),  # 2
+        since + timeout if alone else inf,  # 3
+        since + timeout - since % timeout if _is_locked_out(used) else inf,
+    )
+
+
+def _depended_on(found: Iterable[Generation], swarm: SwarmView) -> list[Generation]:
+    """Return the generations that services refer to; a new one is of no help to a job."""
+    users = swarm.services_by_secret
+    return [g for g in found if any(not s.reruns for s in users.get(g.mirror.id, ()))]
+
+
+def _is_locked_out(used: Iterable[Generation]) -> bool:
+    return any(generation.over for generation in used)
 
 
 def _last_tries(used: Iterable[Generation], timeout: float) -> Iterator[float]:

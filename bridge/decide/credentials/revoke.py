@@ -6,7 +6,7 @@ becomes of the bridge. Its end is verified before its custody is revoked and its
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.need import Need, tending
@@ -62,7 +62,13 @@ def may_end(
     free = [mirror for mirror in unused if not _is_chosen(mirror, target, wish)]
     if target is None:
         return frozenset(mirror.id for mirror in free if forgotten)
-    over = frozenset(m.id for m in free if _is_over(m, alive, target, known.swarm))
+    return _not_kept(free, alive, target, known.swarm)
+
+
+def _not_kept(
+    free: Sequence[SecretVersion], alive: Sequence[SecretVersion], target: Target, swarm: SwarmView
+) -> frozenset[str]:
+    over = frozenset(m.id for m in free if _is_over(m, alive, target, swarm))
     return over | _surplus([m for m in free if m in alive and m.id not in over], target)
 
 

@@ -289,7 +289,7 @@ def test_three_more_are_tried_before_the_one_in_use_expires(by: By, left: float)
 
 @pytest.mark.parametrize("good", [False, True])
 def test_a_service_that_is_locked_out_gets_one_try_for_each_timeout(good: bool) -> None:
-    for ago, due in ((TIMEOUT - 1, False), (TIMEOUT + 1, True)):
+    for ago, due in ((NOW % TIMEOUT, False), (NOW % TIMEOUT + 1, True)):
         labels = {TRIES: "9", **aside(By.SERVICE, "id-api", ago=ago)}
         secrets = [generation_secret(1), generation_secret(10, good=good, labels=labels)]
         plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
