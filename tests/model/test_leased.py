@@ -54,6 +54,7 @@ class LeasedModel(LeasedMachine):
         super().__init__()
         self.leases.seen_end = self.verdicts.kept(self.a_credential_is_ended)
         self._invalid: set[str] = set()
+        self._retired: set[str] = set()
         self._few_at: dict[str, float] = {}
         self._outage_at = 0.0
         self._newest: dict[str, SecretVersion] = {}
@@ -84,12 +85,14 @@ class LeasedModel(LeasedMachine):
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of what specs, open rollouts and unfinished tasks refer to.
 
+        A record that was written after a credential was retired does not bring it back.
+
         Args:
             absent: Ids of the nodes whose tasks do not count.
         """
         tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
         specs = (ids(raw["Spec"]) for raw in self.swarm.services())
-        return self.rollback_targets().union(*specs, *map(held_by, tasks))
+        return (self.rollback_targets() - self._retired).union(*specs, *map(held_by, tasks))
 
     @staticmethod
     def none_runs_on(mirror: SecretVersion, view: SwarmView) -> bool:
@@ -122,6 +125,8 @@ class LeasedModel(LeasedMachine):
         assert not (answer and isinstance(answer.lease, Gone)), mirror
 
     def the_bridge_has_written(self) -> None:
+        over = {m.id for m in self.look().mirrors if m.leased and m.leased.over}
+        self._retired |= over - self.rollback_targets()
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
             if former and own[0].order > former.order:
