@@ -316,7 +316,7 @@ def test_what_an_operator_went_back_to_outlasts_its_services(model: Model) -> No
 
 @pytest.mark.parametrize("wait", [0, 1])
 def test_a_bad_version_that_came_by_a_stack_deploy_gets_no_other_one_blamed(wait: int) -> None:
-    """The service crashes on it, and is up or down when the next version of another secret comes."""
+    """The service crashes on it, and is up or down when another secret is rotated."""
     model = Model()
     model.begin(
         actions=("pause", "continue", "pause"),
