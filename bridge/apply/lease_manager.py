@@ -32,9 +32,8 @@ from bridge.model.stored.leased import Leased, custody_meta, user_label
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import ONE_LIFE, Identity, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

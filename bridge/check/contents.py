@@ -19,9 +19,9 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.stored.leased import held_by
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.vault.view import Unreadable, VaultView
-from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Source
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.source import Identity, Source
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.vault.read import look_at_vault
 from bridge.servers.swarm import Swarm

@@ -14,7 +14,8 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
 from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import PathList, Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS

@@ -24,7 +24,8 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.hand_made import hand_made_in_use
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.names import is_hand_made
 from bridge.observe.swarm.read import look_at_swarm

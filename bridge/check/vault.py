@@ -14,7 +14,8 @@ from bridge.model.configuration.settings import NAME, Settings, VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Document, Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_at_vault
 from bridge.report.policy.rules import LOOKUP_SELF, needed_lease_rules, own_rules, rules_for

@@ -32,18 +32,14 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import (
-    GenerationView,
-    Life,
-    StaticDocument,
-    lease_labels,
-)
+from bridge.model.stored.leased import GenerationView, lease_labels
 from bridge.model.stored.requests import WISH, read_wishes
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.documents import Life, StaticDocument
 from bridge.model.versions.labels import labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 
 _LONG = 10.0 * 365 * 86400
 """Seconds for which a credential that is foreseen lives: its end is not what is asked about."""

@@ -14,16 +14,10 @@ from bridge.decide.trees import grow
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import GenerationView, Life
+from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import (
-    EVERYTHING,
-    Document,
-    KvDocument,
-    Seen,
-    Unreadable,
-    VaultView,
-)
+from bridge.model.vault.view import EVERYTHING, Seen, VaultView
+from bridge.model.versions.documents import Document, KvDocument, Life, Unreadable
 from bridge.model.versions.source import Source
 
 _A_DAY = 86400.0

@@ -33,7 +33,8 @@ from bridge.model.cycle.plan_file import PlanFile
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import Document, Unreadable, Unusable
+from bridge.model.vault.view import Unusable
+from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 
 _MESSAGE = "it is not part of the plan that is carried out: `vault-bridge plan` shows it"

@@ -18,7 +18,8 @@ from bridge.model.reasons import State
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import EVERYTHING, Seen, Unreadable, Unusable
+from bridge.model.vault.view import EVERYTHING, Seen, Unusable
+from bridge.model.versions.documents import Unreadable
 
 OFTEN = 4
 """Failures in a row from which on others learn of what passes by itself."""

@@ -26,7 +26,7 @@ from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, Watch
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.verdicts import Verdict
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Identity
 
 _PAUSES = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action is tried for the second time; then twice as long each time."""

@@ -26,8 +26,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do, pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 
 _WORST_FIRST = (State.DEGRADED, State.HELD, State.ROLLING)
 

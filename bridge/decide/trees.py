@@ -25,7 +25,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET, Document, PathList, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.names import MAX_NAME, is_valid_name
 from bridge.model.versions.source import Source
 

@@ -17,7 +17,7 @@ from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, NoteState
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import KvDocument
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REFUSED
 
 

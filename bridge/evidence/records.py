@@ -29,9 +29,9 @@ from bridge.model.stored.rotation_request import Request
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
-from bridge.model.vault.view import KvDocument
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REQUESTED
+from bridge.model.versions.source import Identity
 from bridge.report.log.actions import Fact, event_of, facts_of
 
 Body = dict[str, Any]

@@ -19,9 +19,8 @@ from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.adopted import Adopted
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.names import names_by_hand
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 from bridge.observe.vault.read import look_at_vault
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

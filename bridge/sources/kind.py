@@ -47,9 +47,8 @@ from bridge.model.reporting.findings import Finding
 from bridge.model.stored.leased import Leased
 from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.vault.view import Document
-from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Source
+from bridge.model.versions.documents import Document
+from bridge.model.versions.source import Identity, Source
 from bridge.sources.validation import Mistakes
 
 if TYPE_CHECKING:

@@ -16,8 +16,8 @@ from typing import Any, cast
 from urllib.parse import parse_qs, urlsplit
 
 from bridge.model.content.payload import Concealed
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import GOOD, labels_of
+from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.store import Clock, Json
 from tests.support.fakes.swarm import FakeSwarm

@@ -12,7 +12,7 @@ from typing import cast
 import requests
 
 from bridge.model.configuration.settings import AppRole, Custody, VaultSettings
-from bridge.model.stored.leased import Life
+from bridge.model.versions.documents import Life
 from bridge.observe.vault.read import read_life
 from bridge.servers.vault import Issued, Leases, Vault
 from bridge.sources.database.source import DatabaseRole

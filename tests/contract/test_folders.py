@@ -15,7 +15,7 @@ import pytest
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import Document, KvDocument, Unreadable
+from bridge.model.versions.documents import Document, KvDocument, Unreadable
 from bridge.observe.vault.read import look_at
 from bridge.servers.vault import Vault, folders
 from bridge.sources.kv.kind import Kv

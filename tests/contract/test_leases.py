@@ -9,8 +9,8 @@ import pytest
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import RoleDocument
 from bridge.model.text.times import instant
+from bridge.model.versions.documents import RoleDocument
 from bridge.servers.vault.leases import VAULTS_OWN_MAX
 from bridge.sources.database.source import DatabaseRole
 from tests.contract.lease_sides import META, PROVISIONAL, LeaseSide, LeasesInMemory, RealLeases

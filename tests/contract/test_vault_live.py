@@ -12,8 +12,8 @@ import pytest
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import KvDocument
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
 from bridge.sources.kv.kind import read_document
 from bridge.sources.kv.source import KvPath

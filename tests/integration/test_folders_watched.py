@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
-from bridge.model.vault.view import KvDocument
+from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.servers.vault import Vault

@@ -26,7 +26,7 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.cycle.report import CycleReport
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.vault.view import PathList
+from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, labels_of
 from bridge.publish.vault_status import VaultStatus
 from bridge.publish.vault_status.writer import Writer

@@ -14,7 +14,7 @@ import yaml
 from bridge.errors import VaultRefused
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import PathList
+from bridge.model.versions.documents import PathList
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPrefix
 from tests.contract.sides import new_mount

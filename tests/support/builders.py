@@ -27,14 +27,14 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Fate, GenerationView, Life, RoleDocument, lease_labels
+from bridge.model.stored.leased import Fate, GenerationView, lease_labels
 from bridge.model.swarm.service import Kind, Reference, Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
 from bridge.model.versions.labels import GOOD, labels_of
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import ONE_LIFE, Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 

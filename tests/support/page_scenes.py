@@ -20,20 +20,23 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import Vitals
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import (
-    GenerationView,
-    Life,
-    RoleDocument,
-    StaticDocument,
-    StaticRole,
-)
+from bridge.model.stored.leased import GenerationView
 from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Document, KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import (
+    Document,
+    KvDocument,
+    KvVersion,
+    Life,
+    RoleDocument,
+    StaticDocument,
+    StaticRole,
+    Unreadable,
+)
 from bridge.model.versions.labels import (
     ACCESSOR,
     ENDED,
@@ -45,7 +48,7 @@ from bridge.model.versions.labels import (
     USER,
     labels_of,
 )
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import ONE_LIFE, Identity, Source
 from bridge.report.http.answers import Known
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath

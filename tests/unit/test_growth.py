@@ -23,7 +23,7 @@ from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import PathList
+from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, UNUSED
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (

@@ -13,7 +13,7 @@ from bridge.cli.wait.follow import Verdicts
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import KvDocument
+from bridge.model.versions.documents import KvDocument
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,

@@ -16,7 +16,8 @@ from bridge.model.stored.rotation_request import Request
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
-from bridge.model.vault.view import KvDocument, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument
 
 A_WHILE = 60.0
 """Seconds that making a credential and mirroring it does not take."""

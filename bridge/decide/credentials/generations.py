@@ -34,7 +34,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import by_order
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ENDED
 
 Generations = Mapping[str, Sequence[Generation]]

@@ -12,10 +12,11 @@ from bridge.decide.credentials.usable import failed, is_suspect
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import NEVER_ROTATED, Leased, StaticDocument
+from bridge.model.stored.leased import Leased
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument
 from bridge.model.versions.labels import SHAPE, TRIES, VANISHED
 
 VANISHED_WITHIN = 3600.0

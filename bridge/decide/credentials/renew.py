@@ -27,9 +27,9 @@ from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Tend, TendGeneration
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Life
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Life
 
 RENEW_AT = 2 / 3
 """Part of what was granted that is left when it is renewed, and more by the jitter.

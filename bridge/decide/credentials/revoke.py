@@ -18,11 +18,12 @@ from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import Annotate, Chain, Tend, TendGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import END_FIRST, Life
+from bridge.model.stored.leased import END_FIRST
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import ENDED
 
 SLACK = 2.0

@@ -9,10 +9,10 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.need import tending
 from bridge.model.cycle.actions import Tend, TendGeneration, action_key
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import GenerationView, Gone, Leased, Life, RoleDocument, Unknown
+from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
-from bridge.model.vault.view import Document, Unreadable
+from bridge.model.versions.documents import Document, Life, RoleDocument, Unknown, Unreadable
 
 CAPPED = 0.9
 """Part of what a role gives; a renewal that gave less has met the lease's longest life."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation
-from bridge.model.stored.leased import StaticDocument
+from bridge.model.versions.documents import StaticDocument
 
 SAME_TIME = 30.0
 """Seconds within which two scheduled times are the same: schedules count in minutes."""

@@ -12,7 +12,7 @@ from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import Unreadable
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -23,10 +23,10 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import Unreadable
-from bridge.model.versions.identity import BY_HAND, Identity, made_by_hand
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ADOPTED, GOOD, PREFIX, SAME, SHAPE, labels_of
 from bridge.model.versions.names import is_hand_made
+from bridge.model.versions.source import BY_HAND, Identity, made_by_hand
 
 
 def made_for(

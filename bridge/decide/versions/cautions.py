@@ -12,7 +12,7 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.identity import BY_HAND
+from bridge.model.versions.source import BY_HAND
 
 
 def cautions(

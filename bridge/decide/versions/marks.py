@@ -12,8 +12,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import UNUSED, labels_by_service
+from bridge.model.versions.source import Identity
 
 
 def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]:

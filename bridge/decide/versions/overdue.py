@@ -16,7 +16,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import duration_text, instant, timestamp
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,10 +25,11 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import instant, timestamp
-from bridge.model.vault.view import Unreadable, version_of
-from bridge.model.versions.identity import Identity
+from bridge.model.vault.view import version_of
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import REMADE, SHAPE, labels_of
 from bridge.model.versions.names import names_of
+from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

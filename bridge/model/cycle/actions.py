@@ -18,7 +18,6 @@ from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
 from bridge.model.text.times import moment
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import (
     END_ASKED,
     GOOD,
@@ -27,7 +26,7 @@ from bridge.model.versions.labels import (
     origin_of,
     read_by_name,
 )
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -12,7 +12,7 @@ from enum import StrEnum
 from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
 from bridge.model.stored.verdicts import Verdict
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -11,17 +11,20 @@ from typing import Any
 
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import (
-    Fate,
-    GenerationView,
-    Gone,
+from bridge.model.stored.leased import Fate, GenerationView, Gone
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import (
+    Document,
+    KvDocument,
+    KvVersion,
     Life,
+    PathList,
     RoleDocument,
     StaticDocument,
     StaticRole,
     Unknown,
+    Unreadable,
 )
-from bridge.model.vault.view import Document, KvDocument, KvVersion, PathList, Unreadable, VaultView
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Source
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.reporting.health import Health
-from bridge.model.vault.view import NOT_YET, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import Unreadable
 
 STUCK = 180.0
 """Seconds without any sign of life, beyond the pause that was meant, after which a bridge is stuck.

@@ -17,13 +17,10 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import text_of
 from bridge.model.reasons import Reason
-from bridge.model.versions.documents import NEVER_ROTATED as NEVER_ROTATED  # noqa: PLC0414
-from bridge.model.versions.documents import CredentialState as CredentialState  # noqa: PLC0414
-from bridge.model.versions.documents import Life as Life  # noqa: PLC0414
-from bridge.model.versions.documents import RoleDocument as RoleDocument  # noqa: PLC0414
-from bridge.model.versions.documents import StaticDocument as StaticDocument  # noqa: PLC0414
-from bridge.model.versions.documents import StaticRole as StaticRole  # noqa: PLC0414
-from bridge.model.versions.documents import Unknown as Unknown  # noqa: PLC0414
+from bridge.model.versions.documents import (
+    Life,
+    Unknown,
+)
 from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from bridge.model.versions.adopted import Adopted
-from bridge.model.versions.identity import BY_HAND, Identity
 from bridge.model.versions.labels import ASKED, PREFIX, read_by_name
+from bridge.model.versions.source import BY_HAND, Identity
 
 PAUSE = f"{PREFIX}pause"
 WISH = f"{PREFIX}wish."

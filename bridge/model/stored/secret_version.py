@@ -19,7 +19,6 @@ from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRec
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.rotation_request import Request
 from bridge.model.text.times import instant, moment
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import (
     ADOPTED,
     ASIDE,
@@ -39,7 +38,7 @@ from bridge.model.versions.labels import (
     read_by_name,
 )
 from bridge.model.versions.rotation import rotation_of
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)

@@ -10,8 +10,8 @@ import json
 from dataclasses import dataclass
 
 from bridge.model.reasons import Reason
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import read_source, source_label
+from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,9 +17,8 @@ from bridge.model.stored.requests import Approval, FieldsWish, OperatorRequest, 
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.service import Service, Task
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import INSTANCE, PREFIX
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")

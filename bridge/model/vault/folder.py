@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from bridge.model.vault.view import Document
+from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Source
 
 

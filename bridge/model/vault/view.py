@@ -7,11 +7,7 @@ from dataclasses import dataclass, field
 
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView
-from bridge.model.versions.documents import Document as Document  # noqa: PLC0414
-from bridge.model.versions.documents import KvDocument as KvDocument  # noqa: PLC0414
-from bridge.model.versions.documents import KvVersion as KvVersion  # noqa: PLC0414
-from bridge.model.versions.documents import PathList as PathList  # noqa: PLC0414
-from bridge.model.versions.documents import Unreadable as Unreadable  # noqa: PLC0414
+from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.model.versions.identity import BY_HAND, Identity
+from bridge.model.versions.source import BY_HAND, Identity
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Source, source_from
+from bridge.model.versions.source import Identity, Source, source_from
 
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"

@@ -7,8 +7,8 @@ import re
 from base64 import b32encode
 from functools import lru_cache
 
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import PREFIX, source_label
+from bridge.model.versions.source import Identity
 
 _MOST = 64
 """Characters that Docker allows in the name of a secret or a config."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 import hashlib
 from base64 import b32encode
 
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.labels import source_label
+from bridge.model.versions.source import ONE_LIFE, Identity
 
 _SUFFIX = 4
 

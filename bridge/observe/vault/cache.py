@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.model.vault.view import NOT_YET, Document, KvDocument, PathList, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.model.versions.source import Source
 
 MOST_HUNG = 3

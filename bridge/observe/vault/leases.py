@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from bridge.model.stored.leased import GenerationView, Life, Unknown
+from bridge.model.stored.leased import GenerationView
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Life, Unknown, Unreadable
 from bridge.observe.vault.cache import MOST_HUNG
 from bridge.observe.vault.read import look_at_generation
 from bridge.servers.vault import Vault

@@ -9,11 +9,12 @@ from typing import Any
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Fate, GenerationView, Gone, Life, Unknown, custody_meta
+from bridge.model.stored.leased import Fate, GenerationView, Gone, custody_meta
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
 from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import Document, Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Document, Life, Unknown, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.cache import VaultAnswers
 from bridge.servers.vault import Vault

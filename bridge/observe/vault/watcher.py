@@ -18,7 +18,8 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.events import Event
 from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import PathList, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import throttle, trigger
 from bridge.observe.vault.cache import Seen, VaultAnswers, is_away

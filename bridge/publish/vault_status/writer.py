@@ -20,7 +20,8 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
-from bridge.model.vault.view import KvDocument, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.report.vault_status.documents import (

@@ -14,7 +14,7 @@ from bridge.model.cycle.report import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event
-from bridge.model.stored.leased import Life
+from bridge.model.versions.documents import Life
 from bridge.report.status.table import first_end
 
 SWARM_AWAY = "SwarmUnreachable"

@@ -12,10 +12,10 @@ from math import inf, log1p
 from bridge.model.stored.history import Span, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import known_moment, moment
-from bridge.model.vault.view import KvDocument, writer_of
-from bridge.model.versions.identity import Identity
+from bridge.model.vault.view import writer_of
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.overlap import Step, windows
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 from bridge.report.page.times import ago, span
 from bridge.report.page.view import Band, Lane, Rotation, Segment, Tick, Timeline
 

@@ -13,10 +13,10 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import NOBODY_AWAITED, NOT_CONFIGURED, VAULT_AWAY, State
 from bridge.model.reporting.vitals import words_of_vault
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.leased import Life
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment
+from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Source
 from bridge.report.http.answers import Known
 from bridge.report.page.rotations import rotations_of, timeline_of

@@ -17,7 +17,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.hand_made import hand_made_in_use
-from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import Source
 from bridge.report.vault_status import wording
 from bridge.report.vault_status.completion import complete_version, former_value

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from bridge.errors import NOT_UNDERSTOOD
 from bridge.model.vault.folder import Apart, Folder, Page, Unit
-from bridge.model.vault.view import Document
+from bridge.model.versions.documents import Document
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import Session
 

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, HttpError, Json
 from bridge.servers.vault.roles import VAULTS_OWN_MAX, Roles

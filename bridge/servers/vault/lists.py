@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import PathList
+from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Prefix
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.kv import Kv

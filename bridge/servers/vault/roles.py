@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal

@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.text.times import instant
+from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.versions.source import RoleSet
 from bridge.runtime.clock import Clock
 from bridge.servers.vault.http import HttpError, Json

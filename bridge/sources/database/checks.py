@@ -10,7 +10,7 @@ from bridge.decide.credentials.renew import RENEW_AT
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.lives import OUTAGE, span
 from bridge.sources.logins import TERMINATE, closes_connections, sql_of

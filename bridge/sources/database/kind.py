@@ -12,9 +12,9 @@ from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.stored.leased import RoleDocument, lease_labels
+from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.vault.view import Document
+from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.database.checks import check_revocation, check_role
 from bridge.sources.database.source import DatabaseRole

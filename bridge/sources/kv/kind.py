@@ -14,10 +14,9 @@ from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.text.times import instant
 from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
-from bridge.model.vault.view import Document, KvDocument, KvVersion
-from bridge.model.versions.identity import Identity
+from bridge.model.versions.documents import Document, KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import Kind, Together, keys_of
 from bridge.sources.kv.source import KvPath

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import Document, KvDocument, KvVersion, Unreadable
-from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import Prefix, Source, StoredLease, StoredVersion
+from bridge.model.versions.documents import Document, KvDocument, KvVersion, Unreadable
+from bridge.model.versions.source import Identity, Prefix, Source, StoredLease, StoredVersion
 from bridge.sources.database.source import DatabaseRole
 
 

@@ -12,7 +12,7 @@ from bridge.model.configuration.desired import Desired, Tree
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.vault.view import Document, PathList
+from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Source
 from bridge.sources.kind import Kind
 from bridge.sources.kv.kind import Kv, check_read

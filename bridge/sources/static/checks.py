@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument
 from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument
 from bridge.sources.lives import OUTAGE, span
 from bridge.sources.static.source import StaticRoles
 

@@ -14,10 +14,10 @@ from bridge.keys.values import Role, VaultPath, without_slashes
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.leased import Leased, StaticDocument
+from bridge.model.stored.leased import Leased
 from bridge.model.text.times import instant
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.vault.view import Document
+from bridge.model.versions.documents import Document, StaticDocument
 from bridge.model.versions.labels import ROLE
 from bridge.model.versions.source import Source
 from bridge.sources.grants import check_rules

@@ -7,17 +7,17 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import (
+from bridge.model.text.times import instant
+from bridge.model.versions.documents import (
     CredentialState,
+    Document,
     Life,
     StaticDocument,
     StaticRole,
     Unknown,
+    Unreadable,
 )
-from bridge.model.text.times import instant
-from bridge.model.vault.view import Document, Unreadable
-from bridge.model.versions.identity import Identity
-from bridge.model.versions.source import RoleSet, Source, StoredLease, StoredVersion
+from bridge.model.versions.source import Identity, RoleSet, Source, StoredLease, StoredVersion
 
 _NEVER = 10 * 365 * 86400.0
 """Seconds that mean "no end"."""

@@ -14,7 +14,7 @@ from typing import TypeVar
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.servers.vault.leases import VAULTS_OWN_MAX, Issued
 from bridge.sources.database.source import DatabaseRole
 from tests.support.fakes.store import Clock, Json

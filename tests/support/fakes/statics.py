@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bridge.errors import VaultUnreachable
-from bridge.model.stored.leased import StaticDocument, StaticRole
+from bridge.model.versions.documents import StaticDocument, StaticRole
 from bridge.servers.vault.static import Password
 from bridge.sources.static.source import StaticRoles
 from tests.support.fakes.leases import FakeLeases, Lease

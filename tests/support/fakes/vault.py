@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Apart, Page, Unit
-from bridge.model.vault.view import Document
+from bridge.model.versions.documents import Document
 from bridge.servers.vault.folders import Read
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.leases import FakeLeases

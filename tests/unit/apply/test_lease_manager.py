@@ -23,8 +23,8 @@ from bridge.model.stored.marks import By, Quarantine
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.labels import ACCESSOR, ASIDE, LEASE, RETIRING, ROLE, labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole

@@ -25,8 +25,14 @@ from bridge.model.configuration.settings import (
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.leased import RoleDocument, StaticDocument, StaticRole
-from bridge.model.vault.view import Document, Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import (
+    Document,
+    RoleDocument,
+    StaticDocument,
+    StaticRole,
+    Unreadable,
+)
 from bridge.model.versions.source import Source
 from bridge.report.policy.rules import custody_hcl, pipeline_hcl, token_role_command
 from bridge.servers.vault import Vault

@@ -16,10 +16,9 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import StaticDocument, StaticRole
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import StaticDocument, StaticRole, Unreadable
 from bridge.model.versions.labels import GOOD, SHAPE
 from bridge.report.status.exits import exit_code
 from bridge.sources.kv.source import KvPath

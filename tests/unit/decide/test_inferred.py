@@ -13,12 +13,11 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Life, StaticDocument
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, Unreadable
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.documents import KvDocument, Life, StaticDocument, Unreadable
 from bridge.model.versions.labels import ROLE as ROLE_LABEL
 from bridge.model.versions.labels import labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import (
     NOW,

@@ -27,7 +27,7 @@ from bridge.model.cycle.plan_file import PlanFile, Planned
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     BORN,

@@ -17,7 +17,8 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.verdicts import Refusal, Verdict
-from bridge.model.vault.view import EVERYTHING, KvDocument, Seen, Unreadable
+from bridge.model.vault.view import EVERYTHING, Seen
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (

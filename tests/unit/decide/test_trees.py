@@ -21,7 +21,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import Service
-from bridge.model.vault.view import NOT_YET, Document, PathList, Unreadable
+from bridge.model.vault.view import NOT_YET
+from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.labels import GOOD
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (

@@ -15,7 +15,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, KvVersion
+from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (

@@ -22,8 +22,8 @@ from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant
-from bridge.model.vault.view import KvDocument, VaultView
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import (
     GOOD,
     INSTANCE,
@@ -32,6 +32,7 @@ from bridge.model.versions.labels import (
     labels_of,
     must_know_layout,
 )
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.vault.read import look_at_generation, look_at_vault
 from bridge.servers.swarm import Swarm

@@ -10,11 +10,11 @@ import pytest
 
 from bridge.errors import VaultUnreachable
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Life, lease_labels
+from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.vault.view import Document, Unreadable
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.documents import Document, Life, Unreadable
 from bridge.model.versions.labels import labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.vault.cache import MOST_HUNG
 from bridge.observe.vault.read import look_at_generation, look_at_vault, read_life

@@ -21,7 +21,8 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.health import Health
 from bridge.model.stored.leased import Gone
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import VANISHED
 from bridge.model.versions.source import Source
 from bridge.operate import daemon_client

@@ -18,7 +18,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import EVERYTHING, Unreadable
+from bridge.model.vault.view import EVERYTHING
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import FAILED, GOOD, SHAPE, UNUSED
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.read import look_at_swarm

@@ -14,7 +14,7 @@ from bridge.errors import ConfigError, LoginRefused, VaultUnreachable
 from bridge.model.configuration.desired import Content, Format, Grant, Tree
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
-from bridge.model.vault.view import PathList, Unreadable
+from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import GOOD, SAME, UNUSED
 from bridge.report.vault_status.documents import Heartbeat, Version
 from bridge.report.vault_status.projection import project

@@ -10,7 +10,7 @@ import pytest
 
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reporting.findings import Level
-from bridge.model.stored.leased import NEVER_ROTATED
+from bridge.model.versions.documents import NEVER_ROTATED
 from bridge.servers.vault.static import Statics
 from bridge.sources.database.checks import check_revocation
 from bridge.sources.static.checks import check_static

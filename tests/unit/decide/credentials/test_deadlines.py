@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.leased import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.swarm.service import Kind
 from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from tests.support.builders import (
     NOW,
     desired_of,

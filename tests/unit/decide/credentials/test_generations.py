@@ -18,20 +18,12 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import (
-    END_FIRST,
-    END_NOW,
-    GenerationView,
-    Gone,
-    Leased,
-    RoleDocument,
-    Unknown,
-)
+from bridge.model.stored.leased import END_FIRST, END_NOW, GenerationView, Gone, Leased
 from bridge.model.stored.marks import By
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
 from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,

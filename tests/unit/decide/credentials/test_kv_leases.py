@@ -12,8 +12,9 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import GenerationView, Gone, Unknown, lease_labels
+from bridge.model.stored.leased import GenerationView, Gone, lease_labels
 from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import Unknown
 from bridge.model.versions.labels import ENDED, GOOD
 from tests.support.builders import (
     LIVES,

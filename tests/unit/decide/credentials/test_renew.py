@@ -17,11 +17,12 @@ from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import GenerationView, Gone, Unknown
+from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.stored.marks import By, RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import Unknown
 from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLL
 from tests.support.builders import (
     NOW,

@@ -20,11 +20,11 @@ from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import GenerationView, Gone, RoleDocument, Unknown
+from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, KvVersion
+from bridge.model.versions.documents import KvDocument, KvVersion, RoleDocument, Unknown
 from bridge.model.versions.labels import ENDED, RETIRING, TRIES, VANISHED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (

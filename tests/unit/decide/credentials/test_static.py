@@ -32,13 +32,18 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import StaticDocument, StaticRole
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, KvVersion, Unreadable
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.documents import (
+    KvDocument,
+    KvVersion,
+    StaticDocument,
+    StaticRole,
+    Unreadable,
+)
 from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLE, labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of

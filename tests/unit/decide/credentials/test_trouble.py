@@ -23,15 +23,16 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Fate, GenerationView, Gone, Life, RoleDocument, lease_labels
+from bridge.model.stored.leased import Fate, GenerationView, Gone, lease_labels
 from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.identity import ONE_LIFE, Identity
+from bridge.model.versions.documents import Life, RoleDocument
 from bridge.model.versions.labels import labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.report.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import NOW, desired_of, service_of, task_of

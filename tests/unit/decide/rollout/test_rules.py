@@ -8,10 +8,11 @@ from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.leased import Gone, Unknown
+from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import Unknown
 from tests.support.builders import (
     LIVES,
     NOW,

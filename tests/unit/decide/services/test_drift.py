@@ -14,7 +14,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import Unreadable
 from tests.support.builders import (
     NOW,
     actions_of,

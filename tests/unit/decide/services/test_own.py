@@ -17,7 +17,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD, ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (

@@ -7,7 +7,7 @@ import pytest
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import desired_of, document, plan_of, secret_of, wanted, world_of
 from tests.unit.decide.services.test_judge import GOOD

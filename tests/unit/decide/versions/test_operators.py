@@ -23,7 +23,7 @@ from bridge.model.stored.requests import (
     read_wishes,
 )
 from bridge.model.swarm.service import Kind, UpdateState
-from bridge.model.vault.view import KvDocument
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import ASKED
 from tests.support.builders import (
     NOW,

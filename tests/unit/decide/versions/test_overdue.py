@@ -10,7 +10,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import instant
-from bridge.model.vault.view import Unreadable
+from bridge.model.versions.documents import Unreadable
 from tests.support.builders import (
     created,
     desired_of,

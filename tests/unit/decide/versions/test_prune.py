@@ -11,7 +11,7 @@ from bridge.model.cycle.actions import Annotate, RemoveSecret
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.service import Service, Task
-from bridge.model.vault.view import KvDocument
+from bridge.model.versions.documents import KvDocument
 from tests.support.builders import (
     NOW,
     actions_of,

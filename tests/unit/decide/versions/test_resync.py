@@ -36,7 +36,7 @@ from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.marks import By, Quarantine, RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.stored.verdicts import Verdict
-from bridge.model.vault.view import KvDocument, Unreadable
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD, REMADE, SHAPE
 from bridge.model.versions.names import names_of
 from tests.support.builders import (

@@ -20,10 +20,11 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, RollRecord
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.service import UpdateState
-from bridge.model.vault.view import KvDocument, KvVersion, Unreadable, VaultView
-from bridge.model.versions.identity import Identity
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument, KvVersion, Unreadable
 from bridge.model.versions.labels import UNUSED, labels_of
 from bridge.model.versions.names import names_of
+from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     BORN,

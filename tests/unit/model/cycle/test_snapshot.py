@@ -8,16 +8,20 @@ import pytest
 
 from bridge.model.cycle.snapshot import Told, read_view, write_view
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import (
-    GenerationView,
-    Gone,
+from bridge.model.stored.leased import GenerationView, Gone
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import (
+    Document,
+    KvDocument,
+    KvVersion,
     Life,
+    PathList,
     RoleDocument,
     StaticDocument,
     StaticRole,
     Unknown,
+    Unreadable,
 )
-from bridge.model.vault.view import Document, KvDocument, KvVersion, PathList, Unreadable, VaultView
 from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix

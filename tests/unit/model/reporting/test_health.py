@@ -21,7 +21,8 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.health import Health
 from bridge.model.reporting.vitals import STUCK, Vitals, judge
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET, Document, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.sources.kv.source import KvPath
 from tests.support.processes import eventually

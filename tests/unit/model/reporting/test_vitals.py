@@ -6,7 +6,8 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import STUCK, Vitals, is_first_look, judge, words_of_vault
-from bridge.model.vault.view import NOT_YET, Document, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.sources.kv.source import KvPath
 

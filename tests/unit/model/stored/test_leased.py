@@ -10,8 +10,9 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import Gone, Leased, Unknown, held_by, lease_labels
+from bridge.model.stored.leased import Gone, Leased, held_by, lease_labels
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Unknown
 from bridge.model.versions.labels import labels_of
 from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.labels import (
     LAYOUT,
     Origin,
@@ -18,7 +17,7 @@ from bridge.model.versions.labels import (
     read_source,
     source_label,
 )
-from bridge.model.versions.source import _KINDS, Source, source_from
+from bridge.model.versions.source import _KINDS, Identity, Source, source_from
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kinds import KINDS, kind_of
 from bridge.sources.kv.source import KvPath

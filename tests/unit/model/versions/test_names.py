@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.model.versions.identity import Identity
 from bridge.model.versions.names import MAX_NAME, is_valid_name, names_of
+from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import identity
 

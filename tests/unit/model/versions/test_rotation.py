@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.report.log.schema import log_schema
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import identity, secret_of

@@ -7,7 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.vault.view import NOT_YET, Document, KvDocument, PathList, Unreadable
+from bridge.model.vault.view import NOT_YET
+from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.observe.vault.cache import MOST_HUNG, VaultAnswers
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import created

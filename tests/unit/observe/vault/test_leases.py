@@ -11,9 +11,9 @@ import pytest
 
 from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Life
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import Unreadable, VaultView
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Life, Unreadable
 from bridge.observe.vault.leases import REQUESTS, Lookups
 from bridge.servers.vault import Vault
 from tests.support.builders import (

@@ -12,7 +12,8 @@ import pytest
 from bridge.errors import Cancelled, VaultUnreachable
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.vault.folder import Apart, Unit
-from bridge.model.vault.view import NOT_YET, KvDocument, Unreadable, VaultView
+from bridge.model.vault.view import NOT_YET, VaultView
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.servers.vault import Vault

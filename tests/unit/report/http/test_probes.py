@@ -15,7 +15,8 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import STUCK, Vitals
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.verdicts import Verdict
-from bridge.model.vault.view import NOT_YET, Unreadable
+from bridge.model.vault.view import NOT_YET
+from bridge.model.versions.documents import Unreadable
 from bridge.report.http.answers import Known
 from bridge.report.http.probes import NO_FAILURE, livez, readyz, status
 from tests.support.builders import (

@@ -20,8 +20,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET
-from bridge.model.versions.identity import ONE_LIFE, Identity
 from bridge.model.versions.labels import ENDED, GOOD, LEASE, ROLE, ROLL, UNUSED, labels_of
+from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.report.http.answers import Known
 from bridge.report.page import ALL_DETAILS, page_of
 from bridge.report.page.query import read_query
