@@ -11,6 +11,15 @@ from tests.support.processes import eventually
 from tests.support.scrapes import Scrapes
 
 
+def _wait_until_nothing_changes(lab, bridge, scrapes):
+    """The first cycle that is Synced also marks the version good, which only the next one shows."""
+    bridge.wait_for("state", state="Synced")
+    bridge.wait_for("good")
+    good_at = lab.swarm.secret(lab.name("pw_v1"))["Spec"]["Labels"]["vault-bridge.good"]
+    scrapes.wait_for("/status.json", 200, f'"changed": "{good_at}"')
+    scrapes.wait_for("/status.json", 200, '"UpToDate"')
+
+
 def test_it_is_ready_while_rotations_go_on(lab: Lab) -> None:
     """A version that fails makes it not ready, and so does a configuration that is not taken."""
     scrapes = Scrapes()
@@ -22,12 +31,7 @@ def test_it_is_ready_while_rotations_go_on(lab: Lab) -> None:
     bridge = lab.start()
     scrapes.wait_for("/readyz", 200, '"role": "leads"')
     assert scrapes.get("/livez")[1].startswith("leads; last cycle ")
-    bridge.wait_for("state", state="Synced")
-    # The first cycle that is Synced also marks the version good, which only the next one shows.
-    bridge.wait_for("good")
-    good_at = lab.swarm.secret(lab.name("pw_v1"))["Spec"]["Labels"]["vault-bridge.good"]
-    scrapes.wait_for("/status.json", 200, f'"changed": "{good_at}"')
-    scrapes.wait_for("/status.json", 200, '"UpToDate"')  # nothing changes between the next two
+    _wait_until_nothing_changes(lab, bridge, scrapes)
     shown, printed = scrapes.json("/status.json"), lab.json("status")
     assert shown["secrets"] == printed["secrets"]
     assert shown.keys() == printed.keys()
