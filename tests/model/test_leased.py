@@ -523,3 +523,8 @@ def test_a_service_that_lost_two_credentials_gets_both_in_one_update() -> None:
         model.somebody_revokes(name, back=0, custody=False)
         model.seconds_pass(12)
     model.teardown()
+
+
+def test_the_role_of_a_rollback_target_is_not_rotated():
+    """I4: in this run the rollback is damped, so only the open record names the password."""
+    run(LeasedModel, 102, steps=40)

@@ -420,3 +420,8 @@ def test_a_suspect_on_a_sick_service_holds_no_healthy_one() -> None:
     model.rotate("key", "good")
     model.seconds_pass(100)
     assert {service for service, _ in model.left_behind()} == {"b"}
+
+
+def test_an_update_keeps_its_place_when_an_operator_rolls_its_version_back():
+    """I7: in this run Swarm is still updating the last service."""
+    run(Model, 583, steps=40)

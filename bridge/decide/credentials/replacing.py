@@ -96,9 +96,9 @@ def _split_pair(
         return None
     live, name = [g.mirror for g in found if g.live], create.secret
     taken = [m for m in live if m.leased and m.leased.role == create.role]
-    if not any(mirror.id in swarm.used_ids for mirror in taken):
+    if not (needed := _needed(taken, swarm)):
         return None
-    message = f"a new generation needs the role {create.role} ({needed_by(taken, swarm)})"
+    message = f"a new generation needs the role {create.role} ({needed})"
     stuck = any(mirror.quarantined_for - {""} for mirror in live) and all(
         mirror.id in swarm.services_by_secret for mirror in live
     )
@@ -109,6 +109,14 @@ def _split_pair(
             f" `vault-bridge rollback {name}` to the older one"
         )
     return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=not stuck)
+
+
+def _needed(versions: Sequence[SecretVersion], swarm: SwarmView) -> str:
+    """Return why their password must stay valid (I4); empty if it need not."""
+    ids = {version.id for version in versions}
+    if ids & swarm.used_ids:
+        return needed_by(versions, swarm) or "it may still be in use"
+    return "it is the rollback target of an open rollout" if ids & swarm.back_ids else ""
 
 
 def _answer(

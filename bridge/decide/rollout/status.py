@@ -117,7 +117,9 @@ def _open(rollout: ServiceRollout) -> RolloutStatus:
     leaving = {name for name, binding in bindings.items() if binding.back and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
     if not staying:
-        return replace(status, phase=Phase.ROLLING_BACK, baked_at=None)
+        # An operator may roll back an update that Swarm is still carrying out (I7).
+        going = rollout.updating and all(change.version.rolled_back for change in status.changes)
+        return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=going)
     forward = [change for change in staying if not bindings[change.secret].back]
     if not forward:
         return _without_rollback_target(rollout, staying)
