@@ -30,6 +30,7 @@ class _Refusal(Exception):
 
     text: str
     of_credential: bool
+    hint: str = ""
 
 
 def log_in(precheck: Precheck, fields: Mapping[str, Any]) -> str:
@@ -43,7 +44,7 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any]) -> str:
 
     Raises:
         VaultRefused: ``PrecheckFailed``: this could not be determined. The server cannot be
-            reached, is busy, or does not talk to the bridge at all; or there is no password.
+            reached, is busy, or may not allow the bridge's host; or there is no password.
     """
     user, password = str(fields.get("username", "")), str(fields.get("password", ""))
     if not password:
@@ -57,15 +58,14 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any]) -> str:
             said = said.replace(hidden, MASK) if hidden else said
         if refusal.of_credential:
             return f"{precheck.engine} refuses the new credential: {said}"
-        why = said
+        raise _unknown(precheck, said, refusal.hint) from None
     except ImportError:
         extra = f"vault-swarm-bridge[{precheck.engine}]"
         raise _unknown(precheck, "its driver is missing", f"install {extra}") from None
     except Exception as error:  # noqa: BLE001 - a driver's own; its text may have anything in it
         why = f"it cannot be reached ({type(error.__cause__ or error).__name__})"
-    else:
-        return ""
-    raise _unknown(precheck, why) from None
+        raise _unknown(precheck, why) from None
+    return ""
 
 
 def has_driver(engine: Engine) -> bool:
@@ -112,13 +112,17 @@ def _postgresql(precheck: Precheck, user: str, password: str) -> None:
     connection.close()
 
 
-_OF_CREDENTIAL = frozenset((1044, 1045, 1524, 1698, 1820, 1862, 3118, 3955, 4151))
-"""Error numbers with which MySQL and MariaDB refuse a credential: access denied, also to the
-database; a login method that the server does not have; an expired password; a locked account.
+_OF_CREDENTIAL = frozenset((1044, 1524, 1820, 1862, 3118, 3955, 4151))
+"""Error numbers with which MySQL and MariaDB refuse a credential: no access to the database; a
+login method that the server does not have; an expired password; a locked account.
 
 Other errors, also those of a proxy, do not mean that the credential is wrong: too many connections,
 a shutdown, a host that is not permitted, a server that requires TLS.
 """
+
+_DENIED = frozenset((1045, 1698))
+"""An account is a user and a host. So that nobody learns which accounts exist, a user that is for
+other hosts gets the same answers as a wrong password."""
 
 
 def _mysql(precheck: Precheck, user: str, password: str) -> None:
@@ -145,6 +149,10 @@ def _mysql(precheck: Precheck, user: str, password: str) -> None:
         )
     except pymysql.err.MySQLError as error:
         number, text = (*error.args, 0, "")[:2]
+        if number in _DENIED:
+            text = f"{text}: either the user is not for the bridge's host, or its password is wrong"
+            hint = "let the role create users for that host too, or take `precheck` out"
+            raise _Refusal(text, of_credential=False, hint=hint) from None
         raise _Refusal(str(text) or type(error).__name__, number in _OF_CREDENTIAL) from None
     except RuntimeError:  # the driver encrypts a password by itself only with another package
         text = "it takes this password over TLS only, or with the package `cryptography` installed"

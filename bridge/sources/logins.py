@@ -12,7 +12,10 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Source
 
 _COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
-_TERMINATES = re.compile(r"(\b|_)(kill|terminate|disconnect)", re.IGNORECASE)
+_TERMINATES = re.compile(
+    r"(\b|_)(kill(?!\s+((hard|soft)\s+)?query\b)|terminate|disconnect)", re.IGNORECASE
+)
+"""``KILL QUERY`` ends a statement, and leaves its connection."""
 
 TERMINATE = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
 

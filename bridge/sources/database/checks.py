@@ -19,18 +19,34 @@ _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
 _POSTGRESQL = re.compile(
     r'CREATE\s+(ROLE|USER)\s+"?\{\{[^;]*(PASSWORD\s+\'|\sLOGIN\s*;)', re.IGNORECASE
 )
+_ENDS_USER = re.compile(r"\b(DROP\s+USER|ACCOUNT\s+LOCK|CALL|EXECUTE)\b", re.IGNORECASE)
+_ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
+"""Allows commands in Redis or Valkey, which close the connections of a user that is deleted."""
 
 
 def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
-    """Report a role whose revocation leaves the user's connections open.
+    """Report a role whose revocation leaves the user, or leaves its connections open.
 
     The bridge may not read which plugin a role uses, so the creation statements tell the database.
     """
+    creation = sql_of(role.get("creation_statements"))
+    revocation = sql_of(role.get("revocation_statements")).strip()
+    # Statements replace Vault's own, and MySQL's users have no expiry to fall back on.
+    if _MYSQL.search(creation) and revocation and not _ENDS_USER.search(revocation):
+        message = (
+            f"revoking a lease of {source} does not drop its user, which may still log in: begin"
+            " the role's `revocation_statements` with `DROP USER`"
+        )
+        yield Finding(Level.WARNING, where, message)
     if closes_connections(role.get("revocation_statements")):
         return
-    creation = sql_of(role.get("creation_statements"))
+    if "{{" not in creation and _ACL_RULE.search(creation):
+        return
     if _MYSQL.search(creation):
-        remedy = "call a procedure that runs `KILL` for them in the role's `revocation_statements`"
+        remedy = (
+            "let the role's `revocation_statements` drop the user and then run"
+            " `KILL USER '{{name}}'` (MariaDB), or a procedure that runs `KILL` for them (MySQL)"
+        )
     elif _POSTGRESQL.search(creation):
         remedy = f"let the role's `revocation_statements` run `{TERMINATE}` and then drop the user"
     else:

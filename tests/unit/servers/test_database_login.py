@@ -27,7 +27,7 @@ def answer(monkeypatch: pytest.MonkeyPatch, error: Exception) -> str:
     return log_in(ASKED, {"username": "v-api", "password": "c4n4ry"})
 
 
-@pytest.mark.parametrize("number", [1044, 1045, 3118, 4151])
+@pytest.mark.parametrize("number", [1044, 3118, 4151])
 def test_a_credential_that_is_refused(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
     error = pymysql.err.OperationalError(number, "Access denied for 'v-api' with 'c4n4ry'")
     words = "mysql refuses the new credential: Access denied for '...' with '...'"
@@ -37,6 +37,9 @@ def test_a_credential_that_is_refused(monkeypatch: pytest.MonkeyPatch, number: i
 @pytest.mark.parametrize(
     "error",
     [
+        pymysql.err.OperationalError(1045, "Access denied"),  # also to a user for other hosts
+        pymysql.err.OperationalError(1698, "Access denied"),
+        pymysql.err.OperationalError(1130, "Host is not allowed to connect"),
         pymysql.err.OperationalError(3159, "insecure transport is prohibited"),
         pymysql.err.OperationalError(3032, "The server is currently in offline mode"),
         pymysql.err.OperationalError(9001, "Max connect timeout reached"),  # ProxySQL

@@ -54,3 +54,33 @@ POSTGRESQL = """create user "{{name}}" with encrypted password '{{password}}';""
 def test_the_remedy_for_open_connections_fits_the_database(creation, words):
     (finding,) = check_revocation(ROLE, {"creation_statements": [creation]}, "secrets.db")
     assert words in finding.message
+
+
+@pytest.mark.parametrize(
+    ("creation", "known"),
+    [
+        (['["~shop:*", "+@read"]'], True),
+        (["~*", "+get"], True),
+        (['{"db": "admin", "roles": [{"role": "read"}]}'], False),
+    ],
+)
+def test_redis_closes_connections_by_itself(creation, known):
+    found = list(check_revocation(ROLE, {"creation_statements": creation}, "secrets.db"))
+    assert [finding.level for finding in found] == ([] if known else [Level.NOTE])
+
+
+@pytest.mark.parametrize(
+    ("revocation", "warnings"),
+    [
+        ("DROP USER '{{name}}'@'%'; KILL USER '{{name}}'", []),
+        ("CALL kill_and_drop('{{name}}')", []),
+        ("KILL USER '{{name}}'", ["does not drop"]),
+        ("DROP USER '{{name}}'@'%'; KILL HARD QUERY USER '{{name}}'", ["connections open"]),
+        ("REVOKE ALL ON *.* FROM '{{name}}'@'%'", ["does not drop", "connections open"]),
+    ],
+)
+def test_a_revocation_in_mysql_must_end_the_user_and_its_connections(revocation, warnings):
+    creation = "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"
+    role = {"creation_statements": [creation], "revocation_statements": [revocation]}
+    for finding, words in zip(check_revocation(ROLE, role, "secrets.db"), warnings, strict=True):
+        assert words in finding.message
