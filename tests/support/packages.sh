@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs the Debian or Ubuntu packages that the demo and the tests run their servers with.
 # Where it may not, it says what to install, and leaves it to them to say what they cannot do.
-# With the argument `demo` or `playground`, it installs only what that needs.
+# With the argument `demo` or `playground`, it installs only what that needs; with `backends`, the
+# further servers of `make test-backends`.
 set -eu
 
 PATH=$PATH:/usr/sbin:/sbin # which only root has by default
@@ -27,6 +28,13 @@ if [ $# = 0 ]; then
 	need prometheus prometheus
 	need /usr/sbin/debootstrap debootstrap
 	need chromium chromium
+fi
+if [ "${1:-}" = backends ]; then
+	need mariadbd mariadb-server
+	need redis-server redis-server
+	need rabbitmq-server rabbitmq-server
+	need slapd slapd
+	need nginx nginx-light
 fi
 [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || missing="$missing busybox-static"
 "${PYTHON:-python3}" -c 'import ensurepip, venv' 2>/dev/null || missing="$missing python3-venv"

@@ -1,0 +1,44 @@
+"""The scene of these tests, and the servers that only ``make test-backends`` needs."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+
+from tests.backends.scene import Scene
+from tests.support.backends import installed
+from tests.support.lab import Lab
+from tests.support.swarm import PrivateSwarm
+
+
+@pytest.fixture
+def stage(lab: Lab) -> Iterator[Callable[..., Scene]]:
+    """Make a ``Scene``. No login of its load may have failed by the end."""
+    if not isinstance(lab.swarm, PrivateSwarm):
+        pytest.skip("the tasks see this machine's files, which needs a private engine")
+    made: list[Scene] = []
+
+    def new(*arguments: Any, **more: Any) -> Scene:
+        made.append(Scene(lab, *arguments, **more))
+        return made[-1]
+
+    yield new
+    for scene in made:
+        scene.close()
+        assert not scene.load.failures
+
+
+@pytest.fixture
+def require(request: pytest.FixtureRequest) -> Callable[[str], None]:
+    """Skip a test where a server's program is missing; where CI says so, that is a failure."""
+    assert request.node.get_closest_marker("backends"), "`make test` does not install these"
+
+    def check(program: str) -> None:
+        if not installed(program) or os.geteuid() != 0:
+            reason = f"{program} cannot run here: run `make test-backends` as root"
+            (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(reason)
+
+    return check

@@ -1,0 +1,210 @@
+"""What every kind of source promises, under load and with exactly the printed policy."""
+
+from __future__ import annotations
+
+import itertools
+import signal
+import threading
+import time
+from collections.abc import Callable
+
+import pytest
+
+from bridge.errors import Exit
+from bridge.sources import kinds
+from tests.backends.kinds import KINDS
+from tests.backends.scene import SECRET, Scene
+from tests.support.holders import Files, Holders
+from tests.support.processes import eventually
+from tests.support.proxy import Cut, Exchange, Phase, Proxy, no_trouble
+
+Proxies = tuple[Proxy, Proxy]
+Outage = tuple[Callable[[], None], Callable[[], None]]
+"""What begins it, and what ends it."""
+
+_LOOKS = ("/lookup", "/capabilities-self", "/login", "/revoke-self", "/renew-self")
+"""Calls to Vault that are no GET, and yet change no credential."""
+
+
+@pytest.fixture
+def proxies(lab) -> Proxies:
+    return lab.through_proxies()
+
+
+@pytest.fixture(params=KINDS)
+def scene(request, lab, database, proxies, stage) -> Scene:
+    long = request.node.get_closest_marker("acceptance")
+    source = KINDS[request.param](lab, database)
+    return stage(source, Holders(lab, replicas=2 if long else 1), pause=0.1 if long else 0.4)
+
+
+def test_no_kind_is_left_out() -> None:
+    assert {kind.noun.key for kind in kinds.KINDS} <= KINDS.keys()
+
+
+def test_a_life_with_each_kind_of_trouble(scene: Scene, proxies: Proxies) -> None:
+    """The short form: one scene for all, since most of the time goes into setting it up."""
+    assert "policy lacks" not in scene.lab.cli("check")
+    assert _crash(scene, proxies, lambda calls: "/secrets/create" in calls[-1])
+    _fail(scene)
+    _rotate_through(scene, _cut_off(proxies[0]))
+
+
+@pytest.mark.acceptance
+def test_rotation(scene: Scene) -> None:
+    """I4: a task that is being shut down keeps its credential, for longer than bake and grace."""
+    lab = scene.lab
+    for _ in range(3):
+        former = scene.holders.held()
+        with scene.holders.lingering():
+            scene.ask()
+            sync = lab.start("sync")
+            _wait_for_both(scene, former)
+            time.sleep(6)  # nothing shall happen
+            assert former in [task.files for task in scene.holders.tasks()]
+            assert scene.source.accepts(former)
+        assert sync.wait() == 0
+        _must_be_settled(scene, former)
+    held = scene.holders.tasks()
+    lab.cli("sync")
+    assert {task.id for task in scene.holders.tasks()} == {task.id for task in held}  # I5
+    assert len(lab.swarm.secret_names(scene.name)) == 2 * len(former)
+
+
+@pytest.mark.acceptance
+def test_a_failed_rollout(scene: Scene) -> None:
+    former = scene.holders.held()
+    _fail(scene)
+    scene.ask()
+    scene.lab.cli("sync")
+    _must_be_settled(scene, former)
+
+
+@pytest.mark.acceptance
+@pytest.mark.timeout(3600)
+def test_killed_after_each_call(scene: Scene, proxies: Proxies, record_property) -> None:
+    """I10, up to the first rotation that is over before its call has come."""
+    former = scene.holders.held()
+    scene.ask()  # from now on each rotation also removes a version
+    scene.lab.cli("sync")
+    _must_be_settled(scene, former)
+    met = []
+    for number in itertools.count(1):
+        call = _crash(scene, proxies, lambda calls, number=number: len(calls) == number)
+        if not call:
+            break
+        met.append(call)
+    record_property("kills", len(met))
+    for part in ("/secrets/create", "/services/", "DELETE "):
+        assert any(part in call for call in met), met
+    assert scene.source.write or any(" /v1/" in call for call in met), met
+    if alive := scene.source.alive:
+        eventually(lambda: alive() == 1)  # what nobody knows of ends with its provisional token
+
+
+@pytest.mark.acceptance
+@pytest.mark.parametrize("how", ["sealed", "killed"])
+def test_an_outage_of_vault(scene: Scene, how: str) -> None:
+    vault = scene.lab.vault
+    ways = {"sealed": (vault.seal, vault.unseal), "killed": (vault.stop, vault.start)}
+    _rotate_through(scene, ways[how])
+
+
+def _wait_for_both(scene: Scene, former: Files) -> None:
+    eventually(lambda: any(task.files != former for task in scene.holders.tasks()))
+
+
+def _must_be_settled(scene: Scene, former: Files) -> None:
+    scene.must_have_left(former)
+    status = scene.lab.status()[SECRET]
+    assert (status["state"], status["reason"]) == ("Synced", "UpToDate")
+
+
+def _fail(scene: Scene) -> None:
+    """Roll a version on which tasks fail: they go back, and nobody is told that all is well."""
+    former = scene.holders.held()
+    scene.bake("4m")  # however late the engine notices the failure
+    with scene.holders.failing_on_all_but(former):
+        scene.ask()
+        scene.lab.cli("sync", code=Exit.ROLL_FAILED)
+    scene.bake("1s")
+    assert scene.holders.held() == former
+    assert scene.source.accepts(former)
+    failed = scene.holders.failed_on()
+    assert failed.keys() == former.keys()
+    scene.lab.canaries += scene.source.secrets(failed)
+    scene.must_have_ended(failed)
+    assert scene.lab.status(code=Exit.ROLL_FAILED)[SECRET]["state"] != "Synced"
+
+
+def _cut_off(vault: Proxy) -> Outage:
+    def cut(*_: object) -> None:
+        raise Cut
+
+    return lambda: setattr(vault, "hook", cut), lambda: setattr(vault, "hook", no_trouble)
+
+
+def _rotate_through(scene: Scene, outage: Outage) -> None:
+    """I9: Vault goes while tasks hold both versions; the same bridge finishes when it is back."""
+    lab, former, (begin, end) = scene.lab, scene.holders.held(), outage
+    scene.ask()
+    with scene.holders.lingering():
+        bridge = lab.start()
+        _wait_for_both(scene, former)
+        begin()
+    try:
+        bridge.wait_for("held", reason="VaultUnreachable")
+        eventually(lambda: former not in [task.files for task in scene.holders.tasks()])
+        lab.cli("status", code=Exit.UNREACHABLE)
+        assert scene.source.accepts(scene.holders.held())
+    finally:
+        end()
+    bridge.wait_for("no_longer_held", reason="VaultUnreachable")
+    lab.cli("sync")
+    _must_be_settled(scene, former)
+    assert bridge.stop() == 0
+
+
+def _changes(exchange: Exchange, heartbeat: str) -> bool:
+    if not exchange.path.startswith("/v1/"):
+        return exchange.writes and heartbeat not in exchange.path
+    looks = any(part in exchange.path for part in _LOOKS)
+    return "/creds/" in exchange.path or (exchange.writes and not looks)
+
+
+def _crash(scene: Scene, proxies: Proxies, is_last: Callable[[list[str]], bool]) -> str:
+    """Rotate, kill the bridge after a call that changed something, and let another one finish.
+
+    Returns:
+        That call; empty if the rotation was over before it.
+    """
+    lab, former = scene.lab, scene.holders.held()
+    heartbeat = lab.swarm.config_id(f"vault-bridge.{lab.name('bridge')}.leader")
+    calls: list[str] = []
+    started, killed, lock = threading.Event(), threading.Event(), threading.Lock()
+
+    def kill(exchange: Exchange, phase: Phase) -> None:
+        with lock:
+            if phase == Phase.BEFORE or killed.is_set() or not _changes(exchange, heartbeat):
+                return
+            calls.append(f"{exchange.method} {exchange.path}")
+            if is_last(calls):
+                started.wait()
+                killed.set()
+                bridge.kill()
+                raise Cut
+
+    scene.ask()
+    proxies[1].exchanges.clear()
+    for proxy in proxies:
+        proxy.hook = kill
+    bridge = lab.start("sync")
+    started.set()
+    assert bridge.wait() == (-signal.SIGKILL if killed.is_set() else 0)
+    for proxy in proxies:
+        proxy.hook = no_trouble
+    lab.cli("sync")
+    _must_be_settled(scene, former)
+    updates = [e for e in proxies[1].exchanges if e.writes and "/services/" in e.path]
+    assert sum(e.status == 200 for e in updates) == 1, calls
+    return calls[-1] if killed.is_set() else ""

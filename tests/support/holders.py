@@ -1,0 +1,175 @@
+"""A service whose tasks hold a secret's files, and a load that uses what each of them holds.
+
+The load runs in this process, so that it needs no client in the image and suits every backend. It
+reads a task's files once, as applications do, and uses them until the task's process has ended.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from tests.support.lab import Json, Lab
+from tests.support.processes import PATIENCE, eventually
+from tests.support.swarm import PrivateSwarm
+
+Files = Mapping[str, str]
+"""The content of a task's files, by target."""
+
+GATE = "/gate"
+"""Where tasks see ``Holders.gate``."""
+
+_TASK = f"""\
+if [ -e {GATE}/only ] && [ "$(cat /run/secrets/*)" != "$(cat {GATE}/only)" ]; then
+  cp /run/secrets/* {GATE}/failed/; exit 1
+fi
+trap 'while [ -e {GATE}/linger ]; do sleep 0.2; done; exit 0' TERM
+sleep 99999 & wait
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A task whose process runs, also one that is being shut down."""
+
+    id: str
+    files: Files
+    folder: Path
+
+    def lives(self) -> bool:
+        """Tell whether its process still runs."""
+        try:
+            self.folder.stat()
+        except OSError:
+            return False
+        return True
+
+
+def _files_in(folder: Path) -> Files:
+    return {file.name: file.read_text() for file in sorted(folder.iterdir())}
+
+
+class Holders:
+    """The service ``api``. It begins without a secret.
+
+    Attributes:
+        gate: A folder that the test shares with the tasks.
+
+    Args:
+        more: Further fields of ``Engine.create_service``.
+    """
+
+    def __init__(self, lab: Lab, replicas: int, **more: Any) -> None:
+        assert isinstance(lab.swarm, PrivateSwarm)
+        self.name = lab.name("api")
+        self.gate = lab.folder / "gate"
+        self._swarm = lab.swarm
+        self._replicas = replicas
+        (self.gate / "failed").mkdir(parents=True)
+        gate = {"Type": "bind", "Source": str(self.gate), "Target": GATE}
+        fields = {"command": ["sh", "-c", _TASK], "StopGracePeriod": int(PATIENCE * 1e9), **more}
+        fields["Mounts"] = [gate, *more.get("Mounts", ())]
+        lab.service("api", replicas=replicas, **fields)
+
+    def tasks(self) -> list[Task]:
+        """Return the living tasks that have a secret."""
+        listed = self._swarm.call("GET", "/tasks", filters=json.dumps({"service": [self.name]}))
+        return [task for raw in listed if (task := self._task(raw))]
+
+    def _task(self, raw: Json) -> Task | None:
+        if raw["Status"]["State"] != "running" or not raw["Spec"]["ContainerSpec"].get("Secrets"):
+            return None
+        process = raw["Status"]["ContainerStatus"]["PID"]
+        folder = Path(f"/proc/{self._swarm.namespace}/root/proc/{process}/root/run/secrets")
+        try:
+            task = Task(raw["ID"], _files_in(folder), folder)
+        except OSError:
+            return None
+        return task if task.lives() else None
+
+    def held(self) -> Files:
+        """Return what all tasks hold; it must be the same, and none of them missing."""
+        found = [task.files for task in self.tasks()]
+        assert len(found) >= self._replicas
+        assert all(files == found[0] for files in found)
+        return found[0]
+
+    @contextmanager
+    def lingering(self) -> Iterator[None]:
+        """Let tasks that are told to stop live on meanwhile."""
+        (self.gate / "linger").touch()
+        try:
+            yield
+        finally:
+            (self.gate / "linger").unlink()
+
+    @contextmanager
+    def failing_on_all_but(self, files: Files) -> Iterator[None]:
+        """Let tasks that start with other files fail meanwhile."""
+        (self.gate / "only").write_text("".join(files[name] for name in sorted(files)))
+        try:
+            yield
+        finally:
+            (self.gate / "only").unlink()
+
+    def failed_on(self) -> Files:
+        """Return the files of the task that has failed last."""
+        return _files_in(self.gate / "failed")
+
+
+class Load:
+    """Logs in for each living task in turn, again and again.
+
+    Attributes:
+        accepted: The files of each login that was good.
+        failures: Logins that were refused or failed otherwise, while their task lived.
+
+    Args:
+        log_in: Returns whether it was accepted; None where there is nothing to try just now.
+        pause: Seconds between two rounds.
+    """
+
+    def __init__(
+        self, holders: Holders, log_in: Callable[[Task], bool | None], pause: float
+    ) -> None:
+        self.accepted: list[Files] = []
+        self.failures: list[str] = []
+        self._holders = holders
+        self._log_in = log_in
+        self._pause = pause
+        self._over = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Let the round end that has begun."""
+        self._over.set()
+        self._thread.join()
+
+    def wait_for(self, files: Files, number: int = 1) -> None:
+        """Wait until so many logins with some files were good; none may have failed so far."""
+        eventually(lambda: bool(self.failures) or self.accepted.count(files) >= number)
+        assert not self.failures
+
+    def _run(self) -> None:
+        while not self._over.wait(self._pause):
+            try:
+                for task in self._holders.tasks():
+                    self._try(task)
+            except Exception as error:  # noqa: BLE001 - the test shall fail, not this thread
+                self.failures.append(repr(error))
+
+    def _try(self, task: Task) -> None:
+        try:
+            accepted, why = self._log_in(task), "refused"
+        except OSError as error:
+            accepted, why = False, repr(error)
+        if accepted:
+            self.accepted.append(task.files)
+        elif accepted is not None and task.lives():
+            self.failures.append(f"task {task.id}: {why}")
