@@ -23,7 +23,7 @@ from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.renewals import is_written, renews
+from bridge.model.cycle.renewals import is_written, keeps_alive
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
@@ -347,7 +347,7 @@ def _is_beside(tail: Sequence[Record], head: AuditHead) -> bool:
 
 def held_back(plan: Plan, why: str, now: float) -> Plan:
     """Return what is still done while no record can be written: leases are kept alive."""
-    kept = tuple(chain for chain in plan.chains if renews(chain))
+    kept = tuple(chain for chain in plan.chains if keeps_alive(chain))
     hold = Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=why)
     known = any(h.reason == hold.reason for h in plan.holds)
     wake = now + RETRY if plan.wake_at is None else min(plan.wake_at, now + RETRY)

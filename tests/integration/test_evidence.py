@@ -299,8 +299,13 @@ def test_leases_are_renewed_while_evidence_cannot_be_written(
     filler = _fill(file)
     leased.ask()
     bridge.wait_for("held", reason="AuditUnwritable")
-    renewed = len(bridge.lines("lease_renewed"))
-    eventually(lambda: len(bridge.lines("lease_renewed")) >= renewed + 3)
+
+    def renewals() -> int:
+        return sum(line["version"] == 1 for line in bridge.lines("lease_renewed"))
+
+    # Longer than a lease: the generation whose record found the disk full must outlast that too.
+    renewed = renewals()
+    eventually(lambda: renewals() >= renewed + 5)
     assert leased.refers_to() == 1
     filler.unlink()
     leased.settle_on(2)

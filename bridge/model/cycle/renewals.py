@@ -19,6 +19,12 @@ def renews(chain: Chain) -> bool:
     return all(map(is_renewal, chain))
 
 
+def keeps_alive(chain: Chain) -> bool:
+    """Return whether a chain only renews, or lets a stored generation be renewed from now on."""
+    steps = (action.step if isinstance(action, TendGeneration) else None for action in chain)
+    return all(step in _KEPT or step == Tend.MAKE_PERMANENT for step in steps)
+
+
 def is_written(plan: Plan) -> bool:
     """Return whether a plan has more than renewals."""
     return not all(map(renews, plan.chains))
