@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Any, assert_never
 
+from bridge.apply.contents import Data, holds, likeness, store, stored_files
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import Remover
 from bridge.errors import (
@@ -25,7 +26,7 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.content.payload import Concealed, render
+from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -42,11 +43,12 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import held_by
+from bridge.model.stored.parts import StoredFile, read_parts
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import swapped
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import REMADE, SAME, SHAPE, WOKEN, origin_of
+from bridge.model.versions.labels import FILE, REMADE, SHAPE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
 from bridge.servers.label_writes import write_labels
@@ -209,20 +211,19 @@ class Applier:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
             fields, held = held_by(found, action.content.lease)
-            data = render(fields, action.content)
+            data = render_files(fields, action.content)
         except ContentRefused as error:
             return self._refused(action, Reason(error.reason), error.message)
         except VaultRefused as error:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
             raise
-        if action.former and self._swarm.holds(*action.former, data):
+        if action.former and holds(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
-        labels = {**action.labels, **held, **self._same(action, data)}
+        labels = {**action.labels, **held, **likeness(self._swarm, action, data)}
         try:
-            driver = action.content.template_driver
-            self._swarm.create_secret(action.docker_name, data, labels, driver)
+            store(self._swarm, action, data, labels)
         except NameTaken:
             return self._compared(action, data)
         except NotGranted:
@@ -231,18 +232,7 @@ class Applier:
             return self._refused(action, Reason.SWARM_REFUSED, error.message)
         return Outcome(action, Result.DONE)
 
-    def _same(self, action: CreateSecret, data: Concealed) -> dict[str, str]:
-        """Return the label that names an earlier version with the same bytes, if there is one.
-
-        So it is where another field of the path was changed.
-        """
-        for secret_id, name in action.earlier:
-            with suppress(SwarmRefused, NotFound):  # it may be gone by now
-                if self._swarm.holds(secret_id, name, data):
-                    return {SAME: secret_id}
-        return {}
-
-    def _compared(self, action: CreateSecret, data: Concealed) -> Outcome:
+    def _compared(self, action: CreateSecret, data: Data) -> Outcome:
         """Return whether the Docker secret that has the name is the one that was to be made."""
         found = [s for s in self._swarm.secrets() if _same_name(s, action.docker_name)]
         labels = (found[0]["Spec"].get("Labels") or {}) if found else {}
@@ -250,7 +240,8 @@ class Applier:
         if not found or not ours or labels.get(REMADE) != action.labels.get(REMADE):
             # The next look sees who has the name.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
-        if not self._swarm.holds(found[0]["ID"], action.docker_name, data):
+        first = StoredFile(found[0]["ID"], action.docker_name)
+        if not holds(self._swarm, {labels.get(FILE, ""): first, **read_parts(labels)}, data):
             message = f"{action.docker_name} exists with this version's labels and other content"
             return self._refused(action, Reason.CONTENT_DIFFERS, message)
         return Outcome(action, Result.DONE)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
+from bridge.apply.contents import store
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -24,7 +25,7 @@ from bridge.errors import (
     NameTaken,
     VaultRefused,
 )
-from bridge.model.content.payload import render
+from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -185,14 +186,13 @@ class LeaseManager:
             # Nobody could keep or end it, and the next cycle would have another one made.
             raise ValueError(f"a credential of {action.source} whose labels make it no generation")
         try:
-            data = render(made.fields, action.content)
+            data = render_files(made.fields, action.content)
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
         if refusal := _failed_before_use(action, made):
             labels[aside_label()] = Quarantine(By.FAILURE, made.created, refusal).write()
         try:
-            driver = action.content.template_driver
-            self._swarm.create_secret(action.docker_name, data, labels, driver)
+            store(self._swarm, action, data, labels)
         except NameTaken:
             # By another bridge, or by an earlier create of ours: that one has its own custody.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")

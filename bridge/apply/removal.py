@@ -79,6 +79,9 @@ class Remover:
             view = self._look()
             seen = self._seen = _Look(view, until)
         seen.left -= 1
+        if any(stray.id == action.secret_id for stray in seen.view.litter(self._instance)):
+            self._swarm.remove_secret(action.secret_id)
+            return Outcome(action, Result.DONE)
         mirror = seen.view.mirror_by_id.get(action.secret_id)
         if mirror is None or mirror.instance != self._instance:
             return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
@@ -87,5 +90,6 @@ class Remover:
         own = seen.view.mirrors_of(mirror.instance, mirror.secret)
         if action.prunes and mirror.id in last_usable(own, action.prunes):
             return Outcome(action, Result.MOVED, "all that is newer is set aside now")
-        self._swarm.remove_secret(action.secret_id)
+        for file in mirror.files.values():  # parts last: a crash leaves strays, not half a version
+            self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)

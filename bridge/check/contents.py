@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 from bridge.decide.resolve import resolve
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
-from bridge.model.configuration.desired import Desired, DesiredSecret, Format
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.fields import text_of
-from bridge.model.content.payload import render
+from bridge.model.content.payload import render_files
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, to_grant
@@ -135,13 +136,23 @@ def _by_names(vault: Vault, identity: Identity, places: Places) -> Iterator[Find
         try:
             for key in (lease.id_field, lease.accessor_field) if lease else ():
                 text_of(outline, key)
-            render(outline, secret.content)
+            render_files(outline, secret.content)
         except ContentRefused as error:
             if error.reason in _BY_NAMES:
                 # What a template reaches may depend on the values.
-                sure = secret.content.format != Format.TEMPLATE
+                sure = _failing(outline, secret.content) != Format.TEMPLATE
                 level = Level.ERROR if sure else Level.WARNING
                 yield _refused(error, identity, place, secret, level)
+
+
+def _failing(outline: Mapping[str, Any], content: Content) -> Format:
+    """Return the format of the first file that cannot be made."""
+    for file in content.by_file.values():
+        try:
+            render_files(outline, file)
+        except ContentRefused:
+            return file.format
+    return content.format
 
 
 def _by_value(vault: Vault, identity: Identity, places: Places) -> Iterator[Finding]:
@@ -162,7 +173,7 @@ def _by_value(vault: Vault, identity: Identity, places: Places) -> Iterator[Find
     for place, secret in places.items():
         try:
             content, _ = held_by(fields, secret.content.lease)
-            render(content, secret.content)
+            render_files(content, secret.content)
         except ContentRefused as error:
             yield _refused(error, identity, place, secret, Level.ERROR)
         else:
@@ -175,7 +186,7 @@ def _refused(
 ) -> Finding:
     """Return the finding that a version does not fit, at the key that asks for more."""
     field = "kv.field" if place.startswith("secrets.") else "field"
-    by_format = {Format.RAW: field, Format.TEMPLATE: "template"}
+    by_format = {Format.RAW: field, Format.TEMPLATE: "template", Format.FILES: "files"}
     key = by_format.get(secret.content.format, "format")
     message = f"{error.reason}: version {identity.version} of {identity.source}: {error.message}"
     if error.reason == Reason.FIELD_MISSING:

@@ -12,6 +12,7 @@ from bridge.check.room import lack_of_room
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
 from bridge.decide.services.files import files_of
+from bridge.decide.versions.adoption import never_adopted
 from bridge.decide.versions.target import missing_service
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
@@ -85,8 +86,9 @@ def _check_left_behind(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         for found in hand_made.get(secret.name, ()):
             message = (
                 f"it has the hand-made {found.name}, which no rotation replaces: list it below"
-                f" `secrets.{secret.name}.services`, or `vault-bridge adopt {secret.name}`"
+                f" `secrets.{secret.name}.services`"
             )
+            message += "" if never_adopted(secret) else f", or `vault-bridge adopt {secret.name}`"
             for service in view.services_by_secret.get(found.id, ()):
                 if service.name not in listed:
                     yield Finding(Level.WARNING, service.name, message)
@@ -142,6 +144,9 @@ def _check_verdicts(
 ) -> Iterator[Finding]:
     """Report why the current version was refused; what was refused before it does not matter."""
     for secret in desired.secrets:
+        if secret.mistake:
+            message = f"{Reason.FIELD_MISSING}: {secret.mistake}"
+            yield Finding(Level.ERROR, f"secrets.{secret.name}.files", message, Exit.HELD)
         verdict, document = view.verdicts.get(secret.name), vault.at(secret.source)
         if not verdict or verdict.shape != secret.content.shape:
             continue
@@ -237,7 +242,7 @@ def _check_mapping(
     count = service.desired_tasks
     yield Finding(Level.OK, where, f"{count} task{'s' * (count != 1)}")
     own = {mirror.id for mirror in view.mirrors_of(instance, secret.name)}
-    files = files_of(service, secret.name, mapping.files, own, view)
+    files = files_of(service, secret.name, mapping.files, own, view, named=secret.content.by_file)
     if files.hold:
         message = f"{files.hold.reason}: {files.hold.message}"
         yield Finding(Level.ERROR, where, message, Exit.HELD)
@@ -279,13 +284,14 @@ def _check_stacks(
 
 def _names_of(secret: DesiredSecret, view: SwarmView, instance: str) -> frozenset[str]:
     """Return the names of the Docker secrets with versions of one, also of hand-made ones."""
+    stems = secret.names.values()
     hand_made = (
         found.name
         for found in view.secrets
-        if is_hand_made(secret.name, found.name) and not view.is_a_bridges(found.id)
+        if any(is_hand_made(stem, found.name) for stem in stems) and not view.is_a_bridges(found.id)
     )
     mirrors = view.mirrors_of(instance, secret.name)
-    return frozenset((*(mirror.docker_name for mirror in mirrors), *hand_made))
+    return frozenset((*(file.name for m in mirrors for file in m.files.values()), *hand_made))
 
 
 def _driver(ref: Reference, view: SwarmView) -> str:

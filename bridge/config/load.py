@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -15,10 +15,11 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.defaults import fill_in
 from bridge.config.docker_context import current_engine
+from bridge.config.files import lacking_field
 from bridge.config.include import read_whole
 from bridge.config.probing import precheck_of, probes_of
 from bridge.config.rules import contradictions, doubts
-from bridge.config.secrets import Lease, Order, Secret, origin_of
+from bridge.config.secrets import File, Lease, Order, Secret, origin_of
 from bridge.config.unlisted import Discovery, Tree
 from bridge.config.validation_errors import translated
 from bridge.config.vault_status import own_paths
@@ -242,6 +243,7 @@ def _desired(
             timeout=rollout.timeout,
             all_go_back=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",
+            skips_unchanged=rollout.on_unchanged == "skip",
             windows=tuple(Window.read(window.allow, window.tz) for window in rollout.windows),
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),
@@ -268,13 +270,18 @@ _NO_LEASE = LeaseRules()
 def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) -> DesiredSecret:
     namespace = document.vault.namespace or ""
     kind, section = origin_of(secret, kinds.KINDS)
+    content = _content(secret, secret, **kind.parts(section, namespace))
+    if secret.files:
+        files = tuple((key, _content(f, secret, field=f.field)) for key, f in secret.files.items())
+        content = replace(content, format=Format.FILES, files=files)
     return DesiredSecret(
         name=name,
         source=kind.source(section, namespace),
-        content=_content(secret, **kind.parts(section, namespace)),
+        content=content,
         services=tuple(
             ServiceMapping(
-                service, tuple(FileFields(f.target, f.uid, f.gid, f.mode) for f in files)
+                service,
+                tuple(FileFields(f.target, f.uid, f.gid, f.mode, f.file or "") for f in files),
             )
             for service, files in secret.services.items()
         ),
@@ -284,6 +291,7 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
         stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
         adopt_names=tuple(secret.adopt_names),
+        mistake=lacking_field(kind, section, content),
     )
 
 
@@ -294,7 +302,7 @@ def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
     return DesiredTree(
         place=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
-        content=_content(tree, field=tree.field),
+        content=_content(tree, tree, field=tree.field),
         max_secrets=tree.max_secrets,
         include=tuple(tree.include),
         exclude=(*tree.exclude, *own),
@@ -303,13 +311,15 @@ def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
     )
 
 
-def _content(given: Secret | Tree, **parts: Any) -> Content:
+def _content(given: Secret | Tree | File, whole: Secret | Tree, **parts: Any) -> Content:
     return Content(
         format=Format.TEMPLATE if given.template else Format(given.format or "raw"),
         template=given.template,
         decode=Decode(given.decode) if given.decode else None,
-        trailing_newline=TrailingNewline(given.trailing_newline or "keep"),
-        template_driver=given.template_driver or "",
+        trailing_newline=TrailingNewline(
+            given.trailing_newline or whole.trailing_newline or "keep"
+        ),
+        template_driver=whole.template_driver or "",
         **parts,
     )
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from bridge.config.files import files_in, for_its_kind, mistakes_in_files
 from bridge.config.probing import contradictions_of
 from bridge.config.vault_status import overlaps
 from bridge.config.yaml_file import Source
@@ -19,6 +20,7 @@ from bridge.keys.values import docker_host, is_plain_and_remote
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
 from bridge.model.swarm.service import place_of, short_target
+from bridge.model.versions.names import name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 
@@ -50,7 +52,8 @@ def _differing(data: dict[str, Any]) -> Found:
         if not isinstance(files, list):
             continue
         fields = [{k: v for k, v in _mapping(file).items() if k != "target"} for file in files]
-        if any(each != fields[-1] for each in fields):
+        last = {str(each.get("file")): each for each in fields}
+        if any(each != last[str(each.get("file"))] for each in fields):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
                 " last one: give all the same"
@@ -150,7 +153,7 @@ def _kinds(data: dict[str, Any]) -> Found:
     for name, secret in _mapping(data.get("secrets")).items():
         for kind in _given(secret)[:1]:
             by_kind[kind.key][name] = secret
-            yield from kind.mistakes(name, secret, data)
+            yield from kind.mistakes(name, for_its_kind(secret), data)
     for kind in kinds.KINDS:
         yield from kind.conflicts(by_kind[kind.key])
 
@@ -233,16 +236,23 @@ def _targets(data: dict[str, Any]) -> Found:
     taken: dict[str, _Files] = {}
     for name, secret in _mapping(data.get("secrets")).items():
         for service, files in _mapping(_mapping(secret).get("services")).items():
-            for place, file in enumerate(files if isinstance(files, list) else [files]):
-                target = _mapping(file).get("target", name)
-                if not isinstance(target, str):
-                    continue
+            for place, target in _targets_of(name, secret, files):
                 at = (place, "target") if isinstance(files, list) else ("target",)
                 others = taken.setdefault(service, _Files())
                 if other := others.in_the_way(target):
                     message = _both(service, target, *other, name)
                     yield ("secrets", name, "services", service, *at), message
                 others.add(name, target)
+
+
+def _targets_of(name: str, secret: object, files: object) -> Iterator[tuple[int, str]]:
+    """Yield the targets of one service's entries, each with its entry's place in the list."""
+    for place, entry in enumerate(map(_mapping, files if isinstance(files, list) else [files])):
+        named = [entry["file"]] if "file" in entry else files_in(secret) or [""]
+        targets = {entry["target"]} if isinstance(entry.get("target"), str) else set()
+        if "target" not in entry:
+            targets = {name_of_file(name, str(file)) for file in named}
+        yield from ((place, target) for target in sorted(targets))
 
 
 def _both(service: str, target: str, other: str, known: str, name: str) -> str:
@@ -278,6 +288,7 @@ _RULES = (
     _names,
     _origins,
     _kinds,
+    mistakes_in_files,
     _trees,
     _lease_rules,
     _ages,

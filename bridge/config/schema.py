@@ -215,6 +215,8 @@ class Rollout(Model):
     on_drift: Literal["repair", "hold"] = "repair"
     """Whether a service that somebody moved away from its version is moved back, or held until the
     next version or `retry`."""
+    on_unchanged: Literal["roll", "skip"] = "roll"
+    """Whether a service is restarted for a new KV version that changes none of its files."""
     canary: list[ServicePattern] = []
     """Services that get a new version first, by name or pattern, as in `shop_*`. The others follow
     once the version is good there."""

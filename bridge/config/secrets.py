@@ -14,6 +14,7 @@ from bridge.keys.values import (
     Duration,
     MaxAge,
     Mode,
+    Name,
     Percent,
     ServiceName,
     ServicePattern,
@@ -21,6 +22,8 @@ from bridge.keys.values import (
     VaultPath,
 )
 from bridge.sources.kind import AnyKind
+
+MAX_FILES = 32
 
 
 class RotateOn(Model):
@@ -60,6 +63,8 @@ class Order(Model):
 class Service(Model):
     """The file in the containers of one service. Omitted fields stay as they are."""
 
+    file: Text | None = None
+    """Which of the secret's `files` this is. Absent: all of them, each as `NAME_FILE` if new."""
     target: Target | None = None
     """A file name or a relative path below `/run/secrets`, or an absolute path. It says which file
     is meant where the service has several; without it, the only one, or that of the secret's name.
@@ -84,6 +89,21 @@ Services = Annotated[
 """The files of one service: mostly one, which is then no list."""
 
 
+class File(Model):
+    """One of several files of a secret: a `field`, a `template`, or all fields in a `format`."""
+
+    field: Text | None = None
+    """The one field to take."""
+    template: Text | None = None
+    """As for a secret."""
+    format: Literal["raw", "json", "dotenv"] | None = None
+    """As for a secret."""
+    decode: Literal["base64", "base64url"] | None = None
+    """As for a secret."""
+    trailing_newline: Literal["keep", "strip", "add"] | None = None
+    """Absent: that of the secret."""
+
+
 class Secret(Model):
     """One secret, besides where it comes from: see ``secret_model``."""
 
@@ -105,6 +125,9 @@ class Secret(Model):
     template_driver: Literal["golang"] | None = None
     """Docker expands the content for each task, as with `docker secret create --template-driver`:
     `{{ env "NAME" }}`, `{{ secret "target" }}`, `{{ .Task.Slot }}`."""
+    files: Annotated[dict[Name, File], Field(min_length=1, max_length=MAX_FILES)] | None = None
+    """Several files of each version, by name, in place of one. Each is a Docker secret
+    `NAME_FILE_vN`; they are rolled out, rolled back and pruned together."""
     services: dict[ServiceName, Services] = {}
     """Services that get it, by their full names (`shop_api` where a stack deployed it); each with
     its file, or with a list of files where it has the secret under several targets."""

@@ -33,6 +33,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, lease_labels
+from bridge.model.stored.parts import StoredFile, first_labels, part_labels, part_names
 from bridge.model.stored.requests import WISH, read_wishes
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -125,11 +126,10 @@ def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
     for action in (action for chain in plan.chains for action in chain):
         match action:
             case CreateSecret():
-                made = _created(action, now)
-                secrets[made.id] = made
+                secrets |= _with_parts(action, _created(action, now))
             case MintGeneration():
                 made = _minted(instance, action, vault, now)
-                secrets[made.id] = made
+                secrets |= _with_parts(action, made)
                 vault = _with_life(vault, action, made, now)
             case Annotate() if action.secret_id in secrets:
                 noted = secrets[action.secret_id]
@@ -143,6 +143,20 @@ def carried_out(instance: str, world: World, plan: Plan, now: float) -> World:
                 pass
     later = replace(swarm, secrets=tuple(secrets.values()), has_state=has_state, wishes=wished)
     return World(vault, later)
+
+
+def _with_parts(
+    action: CreateSecret | MintGeneration, first: DockerSecret
+) -> dict[str, DockerSecret]:
+    files = list(action.content.by_file)
+    names = part_names(action.secret, files, first.name)
+    parts = {file: StoredFile(f"planned {name}", name) for file, name in names.items()}
+    found = [
+        replace(first, id=part.id, name=part.name, labels=part_labels(first.labels, file))
+        for file, part in parts.items()
+    ]
+    found.append(replace(first, labels={**first.labels, **first_labels(files[0], parts)}))
+    return {secret.id: secret for secret in found}
 
 
 def _created(action: CreateSecret, now: float) -> DockerSecret:
@@ -272,6 +286,8 @@ def _creation(action: CreateSecret | MintGeneration) -> Change:
         if action.role:
             what = f"{'a new' if action.rotate else 'the'} password of static role {action.role}"
         created, verified = "", True
+    if parts := part_names(action.secret, list(action.content.by_file), action.docker_name):
+        what += f", with {', '.join(parts.values())}"
     return Change(
         kind=ChangeKind.CREATE,
         summary=what,

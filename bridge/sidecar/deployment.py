@@ -14,7 +14,8 @@ from bridge.config.include import read_whole
 from bridge.config.one_file import one_file, written
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, Problem
-from bridge.model.versions.labels import origin_of
+from bridge.model.stored.parts import SECRET, is_part
+from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.report.policy.engine import haproxy
 from bridge.report.setup.first_config import MOUNTED
 from bridge.runtime.text_files import decode, read_bytes
@@ -96,8 +97,9 @@ class Deployment:
         names = {secret.name for secret in desired.secrets}
         found = {}
         for reference in container_spec(self.service).get("Secrets") or ():
-            origin = origin_of(known[reference["SecretName"]]["Spec"].get("Labels") or {})
-            if origin and (origin.secret in names or origin.instance != desired.instance):
+            labels = known[reference["SecretName"]]["Spec"].get("Labels") or {}
+            made = origin_of(labels) or is_part(labels)
+            if made and (labels[SECRET] in names or labels.get(INSTANCE) != desired.instance):
                 found[secret_path(reference["File"]["Name"])] = reference
         return found
 

@@ -147,7 +147,7 @@ class Lab:
     ) -> None:
         """Add a secret; it takes the field ``password`` of the path of its own name."""
         default = {"mount": self.mount, "path": name}
-        if not {"format", "template"} & more.keys():
+        if not {"format", "template", "files"} & more.keys():
             default["field"] = "password"
         mapped = {self.name(service): copy.deepcopy(file) for service, file in services.items()}
         source = {**default, **(kv or {})}
@@ -159,8 +159,8 @@ class Lab:
         Args:
             database: Its ``mount`` and ``role``, or its ``roles`` where they are static.
         """
-        mapped = {self.name(service): dict(file) for service, file in services.items()}
-        form = {} if "template" in more else {"format": "json"}
+        mapped = {self.name(service): copy.deepcopy(file) for service, file in services.items()}
+        form = {} if {"template", "files"} & more.keys() else {"format": "json"}
         kind = "static" if "roles" in database else "database"
         secret = {kind: database, "services": mapped, **form, **more}
         self._secrets[self.name(name)] = secret

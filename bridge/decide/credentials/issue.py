@@ -9,7 +9,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.due import asked_in_vault
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.credentials.usable import failed, is_suspect
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import Target, name_holder
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
@@ -42,8 +42,9 @@ def mint(
     secret = target.secret
     newest = found[0].mirror if found else None
     last = max((m.identity.version for m in target.own), default=0)
-    taken = known.swarm.secret_by_lower_name
-    version = next(n for n in count(last + 1) if f"{secret.name}_v{n}".lower() not in taken)
+    names = ((n, f"{secret.stem}_v{n}") for n in count(last + 1))
+    free = (each for each in names if not name_holder(secret, each[1], known.instance, known.swarm))
+    version, docker_name = next(free)
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
         _in_use(found, known),
@@ -59,7 +60,7 @@ def mint(
         source=secret.source,
         version=version,
         content=secret.content,
-        docker_name=f"{secret.name}_v{version}",
+        docker_name=docker_name,
         labels=labels,
         reason=reason,
         why=why,

@@ -16,13 +16,16 @@ from bridge.decide.rollout.rollback import (
     rollback_target,
 )
 from bridge.decide.services.files import Files, files_of, obstacle
+from bridge.decide.versions.content_change import how_it_comes
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.parts import SECRET
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import Raw, Swap, moved
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.versions.labels import INSTANCE
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -104,15 +107,17 @@ def bindings_by_service(
     """
     swarm, by_name = context.swarm, context.swarm.service_by_name
     unmapped = frozenset(v.id for versions in context.unmapped.values() for v in versions)
+    strays = grouped(((s.labels.get(INSTANCE), s.labels[SECRET]), s.id) for s in swarm.strays)
     found: dict[str, dict[str, Binding]] = {}
     for target in targets:
         name, own = target.secret.name, {version.id: version for version in target.own}
         listed = {mapping.service: mapping.files for mapping in reversed(target.secret.services)}
-        users = {s.id: s for each in own for s in swarm.services_by_secret.get(each, ())}
+        ids = own.keys() | strays.get((context.instance, name), ())
+        users = {s.id: s for each in ids for s in swarm.services_by_secret.get(each, ())}
         users |= {by_name[each].id: by_name[each] for each in listed if each in by_name}
         for service in users.values():
-            fields = listed.get(service.name, ())
-            files = files_of(service, name, fields, own.keys(), swarm, unmapped)
+            fields, named = listed.get(service.name, ()), target.secret.content.by_file
+            files = files_of(service, name, fields, ids, swarm, unmapped, named=named)
             binding = _bind(service, target, own, files, swarm, name in apply_fields)
             found.setdefault(service.id, {})[name] = binding
     return {service_id: each | _conflicts(each, swarm) for service_id, each in found.items()}
@@ -136,7 +141,7 @@ def _bind(
         wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
-        return _rolled_back(replace(binding, files=Files(references=references)), current, rollback)
+        return _rolled_back(binding, Files(references=references), current, rollback)
     if wanted is None or _stays(binding, wanted):
         ends = _templating_ends(binding, None, swarm) if target.create else ""
         return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
@@ -144,9 +149,27 @@ def _bind(
         return replace(binding, hold=hold)
     if ids == {wanted.id} and not (files.changes and apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
-    swap = files.swap(binding.name, wanted.id, wanted.docker_name)
+    return _forward(binding, wanted, swarm, alone=suspect is not None)
+
+
+def _forward(binding: Binding, wanted: SecretVersion, swarm: SwarmView, *, alone: bool) -> Binding:
+    if lacks := _lacking(binding.files, wanted):
+        secret = binding.target.secret
+        gone = set(binding.files.needs.values()) - secret.content.by_file.keys()
+        how = f"list {binding.service.name} below `services`" if gone else how_it_comes(secret)
+        return replace(binding, hold=binding.held(Reason.CONTENT_CHANGED, f"{lacks}: {how}"))
+    swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.files)
     ends = _templating_ends(binding, wanted, swarm)
-    return replace(binding, swap=swap, alone=suspect is not None, ends=ends)
+    return replace(binding, swap=swap, alone=alone, ends=ends)
+
+
+def _lacking(files: Files, version: SecretVersion) -> str:
+    """Return which file a service needs that a version does not have; empty if it has all."""
+    for target, file in files.needs.items():
+        if file not in version.files:
+            what = f"the file {file}" if file else f"one file for {target or version.secret}"
+            return f"version {version.identity.version} does not have {what}"
+    return ""
 
 
 def _stays(binding: Binding, wanted: SecretVersion) -> bool:
@@ -157,15 +180,26 @@ def _stays(binding: Binding, wanted: SecretVersion) -> bool:
     return current is not None and current.outlived and wanted.made_before(current)
 
 
-def _rolled_back(binding: Binding, current: SecretVersion, rollback: Rollback) -> Binding:
+def _rolled_back(
+    binding: Binding, files: Files, current: SecretVersion, rollback: Rollback
+) -> Binding:
+    """Keep the service's ``files``, unless the version has only the configured ones."""
     version, restore = rollback.version, rollback.restore
-    binding = replace(binding, wanted=version, back=rollback.why)
+    forward = version if restore is None else None
+    lacks = _lacking(files, forward) if forward else ""
+    if forward and lacks and not (binding.files.hold or _lacking(binding.files, forward)):
+        files, lacks = binding.files, ""
+    binding = replace(binding, files=files, wanted=version, back=rollback.why)
+    if lacks:
+        message = f"{current.docker_name} is set aside ({rollback.why}), and {lacks}: configure"
+        message += f" the files of {binding.name} as they were then"
+        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message))
     if version is None and restore is None:
         message = no_target_message(binding.service, binding.target, current, rollback.why)
         return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message))
     had = ", ".join(dict.fromkeys(ref["SecretName"] for ref in restore or ()))
     to_id, to_name = (version.id, version.docker_name) if version else ("", had)
-    swap = binding.files.swap(binding.name, to_id, to_name)
+    swap = files.swap(binding.name, to_id, to_name, forward.files if forward else None)
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
 
 

@@ -62,7 +62,7 @@ def _record(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -
     )
     if binding.back:  # it needs no baseline, but keeps the fact that there was no file at first
         return replace(record, back=inherited != ())
-    present = tuple(ref.write() for ref in binding.files.references)
+    present = tuple(ref.recorded() for ref in binding.files.references)
     before = present if inherited is None else inherited
     return replace(record, before=before, repairs=_repairs_drift(binding, version))
 
@@ -102,6 +102,17 @@ def close(rollout: ServiceRollout, change: SecretChange) -> None:
     drop = frozenset([aside_label(service.id)] if mark and mark.by != By.OPERATOR else [])
     drop |= {BLOCKED + service.id} if service.id in version.blocks else set()
     rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop))
+
+
+def note_skipped(rollout: ServiceRollout) -> None:
+    """Record each version whose content the service has from an earlier one, as if it had baked."""
+    service, at = rollout.service, timestamp(rollout.context.now)
+    for version in (v for v in rollout.versions if v.unchanged and service.id not in v.records):
+        if any(ref.docker_id in version.unchanged for ref in service.references):
+            record = RollRecord(before=(), index=service.index, at=at, done=at, skipped=True)
+            why = f"{service.name} has this content already, and keeps its tasks"
+            put = {ROLL + service.id: record.write()}
+            rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put))
 
 
 def start_over(rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str) -> None:

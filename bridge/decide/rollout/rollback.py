@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.decide.versions.target import Target
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -51,9 +51,9 @@ class _Case:
         return sorted(usable, key=lambda version: not version.is_sound_for(service_id))
 
 
-def ids_of(references: References | None) -> set[str]:
-    """Return the ids of the Docker secrets that references name."""
-    return {ref["SecretID"] for ref in references or ()}
+def ids_of(references: References | None) -> frozenset[str]:
+    """Return the ids of the versions that references name."""
+    return versions_in(references or ())
 
 
 def _baseline(case: _Case) -> References | None:

@@ -119,7 +119,7 @@ def _update(rollout: ServiceRollout) -> Chain:
         return ()
     verb = "is being rolled back" if rollout.rolls_back else "is being rolled"
     for swap in action.swaps:
-        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {swap.to_name}")
+        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {swap.to_names}")
     return (*write_ahead(rollout), action)
 
 

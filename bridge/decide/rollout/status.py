@@ -60,6 +60,7 @@ def _unknown(rollout: ServiceRollout) -> RolloutStatus:
 def _known(rollout: ServiceRollout) -> RolloutStatus:
     service = rollout.service
     rollout.wake += rollout.observed.wake
+    records.note_skipped(rollout)
     if service.update in ROLLED_BACK:
         if service.previous is None:  # only an operator's rollback leaves a PreviousSpec
             verdict.judge_swarm_rollback(rollout)

@@ -19,6 +19,9 @@ reference with that target and no other. The cases, with F for a mapping's file:
 7. There is no reference: a hand-made secret's is moved from where it holds F's target, or where F
    has none and it is the only one; else a reference is added.
 
+For a secret with ``files`` the cases apply to each file, under the name ``<secret>_<file>``. A
+reference to a file that the configuration no longer has is taken away: no version has it any more.
+
 What cannot be is foreseen, since the engine finds out too late, or never: it refuses two files in
 one place only where they are spelled alike, else one hides the other; and a file within another
 fails each task. The engine also gives all files of one Docker secret in a service the uid, gid and
@@ -28,22 +31,21 @@ nobody can read more than some reference says, but a program may not take the fi
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import NamedTuple
 
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.parts import StoredFile
 from bridge.model.swarm.service import Reference, Service, is_in_the_way
 from bridge.model.swarm.spec import FileEdit, Swap, moved
-from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import is_hand_made
-
-_NEW = ""
-"""Stands for the id of the version that files move to."""
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.text.suggestions import nearest
+from bridge.model.versions.names import is_hand_made, name_of_file
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -57,6 +59,8 @@ class Files:
         changes: The same in words.
         hold: Why the service cannot have them so.
         shared: What the engine makes of files of one secret that differ; empty where none do.
+        becomes: For the target of a reference, the file that the configuration wants there.
+        drops: Targets that are taken away.
     """
 
     references: tuple[Reference, ...] = ()
@@ -65,18 +69,32 @@ class Files:
     changes: tuple[str, ...] = ()
     hold: Hold | None = None
     shared: str = ""
+    becomes: Mapping[str, str] = field(default_factory=dict)
+    drops: frozenset[str] = frozenset()
 
-    def swap(self, name: str, to_id: str, to_name: str) -> Swap:
-        """Return the swap that moves them."""
+    @property
+    def needs(self) -> dict[str, str]:
+        """The file that each target needs of a version; it is empty without ``files``."""
+        kept = (ref for ref in self.references if ref.target not in self.drops)
+        found = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
+        return found | {file.target or "": file.file for file in self.adds}
+
+    def swap(
+        self, name: str, to_id: str, to_name: str, files: Mapping[str, StoredFile] | None = None
+    ) -> Swap:
+        """Return the swap that moves them, to a version that has all the ``files`` they need."""
+        ids = (each for ref in self.references for each in (ref.secret_id, ref.docker_id))
         return Swap(
             secret=name,
             to_id=to_id,
             to_name=to_name,
             from_name=", ".join(dict.fromkeys(ref.secret_name for ref in self.references)),
-            replaces=frozenset(ref.secret_id for ref in self.references),
+            replaces=frozenset(filter(None, ids)),
             edits=self.edits,
             adds=self.adds,
             changes=self.changes,
+            files={at: files[file] for at, file in self.needs.items() if file} if files else {},
+            drops=self.drops,
         )
 
 
@@ -93,6 +111,8 @@ def files_of(
     own: AbstractSet[str],
     swarm: SwarmView,
     unmapped: AbstractSet[str] = frozenset(),
+    *,
+    named: Collection[str] = ("",),
 ) -> Files:
     """Return the files that a service has or should have of a secret.
 
@@ -101,28 +121,79 @@ def files_of(
         files: What the configuration says of them; empty where it does not list the service.
         own: Ids of the secret's mirrors.
         unmapped: Ids of the mirrors of secrets that the configuration no longer has.
+        named: The secret's files, as in ``Content.by_file``.
     """
     references = service.references_to(own)
+    if hold := _unknown_file(service, name, files, named):
+        return Files(references=references, hold=hold)
     if not files:
         return Files(references=references)
-    if len(files) > 1:
-        files = tuple(replace(f, target=f.target or name) for f in files)
-    taken = _hand_made(service, name, files, own, swarm)
-    if isinstance(taken, Hold):
-        return Files(references=references, hold=taken)
-    taken |= _renamed(service, files, unmapped)
+    by_file, taken = _by_file(name, files, named), dict[str, str]()
+    for file, entries in by_file.items():
+        has = any(ref.file == file for ref in references)
+        ids = _hand_made(service, name_of_file(name, file), entries, own, swarm, has=has)
+        if isinstance(ids, Hold):
+            return Files(references=references, hold=replace(ids, secret=name))
+        taken |= dict.fromkeys(ids | _renamed(service, entries, unmapped), file)
     if taken:
-        references = service.references_to(own | taken)
-    meant = _meant(references, files, name)
-    found = Files(
-        references=references,
-        edits=meant.edits,
-        adds=meant.adds,
-        changes=_changes(references, meant),
-        hold=_which(service, name, references) if meant.asks else None,
-        shared="" if meant.asks else _shared(references),
+        references = service.references_to(own | taken.keys())
+    claimed = {f.target: file for file, entries in by_file.items() for f in entries}
+    becomes = {r.target: claimed.get(r.target, taken.get(r.secret_id, r.file)) for r in references}
+    drops = frozenset(target for target, file in becomes.items() if file not in named)
+    found = _matched(
+        service, name, by_file, Files(references=references, becomes=becomes, drops=drops)
     )
-    return found if meant.asks else _foreseen(service, name, found, swarm)
+    return found if found.hold else _foreseen(service, name, found, swarm)
+
+
+def _unknown_file(
+    service: Service, name: str, files: Iterable[FileFields], named: Collection[str]
+) -> Hold | None:
+    known = [file for file in named if file]
+    for each in files:
+        if each.file and each.file not in known:
+            close = nearest(each.file, known)
+            hint = (
+                f"did you mean {close}?" if close else f"it has {', '.join(known) or 'no `files`'}"
+            )
+            message = f"{service.name} asks for the file {each.file}, which {name} lacks: {hint}"
+        elif known and each.target and not each.file:
+            message = f"say with `file` which of {', '.join(known)} gets the target {each.target}"
+        else:
+            continue
+        return Hold(secret=name, reason=Reason.FIELD_MISSING, message=message, service=service.name)
+    return None
+
+
+def _by_file(
+    name: str, files: Iterable[FileFields], named: Collection[str]
+) -> dict[str, tuple[FileFields, ...]]:
+    """Return what is said of each file; an entry without ``file`` stands for all of them."""
+    each = (replace(f, file=file) for f in files for file in ([f.file] if f.file else named))
+    return {
+        file: tuple(_with_target(f, name) for f in entries) if len(entries) > 1 else entries
+        for file, entries in grouped((f.file, f) for f in each).items()
+    }
+
+
+def _with_target(file: FileFields, name: str) -> FileFields:
+    return replace(file, target=file.target or name_of_file(name, file.file))
+
+
+def _matched(
+    service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], found: Files
+) -> Files:
+    """Return the files with the references that each entry means, and those to be added."""
+    edits, adds, hold = found.edits, found.adds, None
+    for file, entries in by_file.items():
+        stem = name_of_file(name, file)
+        references = tuple(ref for ref in found.references if found.becomes[ref.target] == file)
+        meant = _meant(references, entries, stem)
+        edits += meant.edits
+        adds += tuple(_with_target(add, name) if file else add for add in meant.adds)
+        hold = replace(_which(service, stem, references), secret=name) if meant.asks else hold
+    found = replace(found, edits=edits, adds=adds, hold=hold)
+    return replace(found, changes=_changes(found))
 
 
 def _foreseen(service: Service, name: str, found: Files, swarm: SwarmView) -> Files:
@@ -130,14 +201,18 @@ def _foreseen(service: Service, name: str, found: Files, swarm: SwarmView) -> Fi
 
     1. Each file stays as it is. What is in the way of another is so already, and is no reason to
        hold a roll; only which reference is the last one is to be told.
-    2. Otherwise the service is looked at as it would be with the files moved.
+    2. Otherwise the service is looked at as it would be with the files moved. The name of each file
+       stands for the id of its Docker secret.
     """
     if found.references and not found.adds and not found.changes:  # 1
-        return found
-    swap = found.swap(name, _NEW, "")  # 2
+        return replace(
+            found, shared=_shared((found.becomes[r.target], r) for r in found.references)
+        )
+    new = {file: StoredFile(file, "") for file in found.needs.values()}  # 2
+    swap = found.swap(name, "", "", new)
     after = tuple(map(Reference.read, moved([ref.write() for ref in service.references], swap)))
-    hold = obstacle(service, swap, after, swarm)
-    return replace(found, hold=hold, shared=_shared(tuple(r for r in after if r.secret_id == _NEW)))
+    shared = _shared((ref.secret_id, ref) for ref in after if ref.secret_id in new)
+    return replace(found, hold=obstacle(service, swap, after, swarm), shared=shared)
 
 
 def _meant(references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str) -> _Meant:
@@ -175,9 +250,10 @@ def _which(service: Service, name: str, references: tuple[Reference, ...]) -> Ho
 # --- in words ------------------------------------------------------------------------------------
 
 
-def _changes(references: tuple[Reference, ...], meant: _Meant) -> tuple[str, ...]:
+def _changes(meant: Files) -> tuple[str, ...]:
     """Return what of the files is not as it is configured, in words."""
     found: dict[str, None] = {}
+    references = meant.references
     several = len(references) + len(meant.adds) > 1
     for edit in meant.edits:
         if edit.file.says_nothing:
@@ -188,6 +264,11 @@ def _changes(references: tuple[Reference, ...], meant: _Meant) -> tuple[str, ...
                 found |= dict.fromkeys(f"{prefix}{words}" for words in _differences(ref, edit.file))
     if len(meant.adds) > (0 if references else 1):
         found |= dict.fromkeys(f"add the target {file.target}" for file in meant.adds)
+    for ref in references:
+        if ref.target in meant.drops:
+            found[f"take the target {ref.target} away"] = None
+        elif ref.file and (file := meant.becomes[ref.target]) != ref.file:
+            found[f"{ref.target}: file {ref.file} -> {file or 'the only one'}"] = None
     return tuple(found)
 
 
@@ -202,9 +283,11 @@ def _differences(ref: Reference, file: FileFields) -> Iterator[str]:
             yield f"{key} {now} -> {wanted}"
 
 
-def _shared(references: tuple[Reference, ...]) -> str:
-    """Return which file decides on owner and mode of them all; empty where they are the same."""
-    if len(references) <= 1 or len({(ref.uid, ref.gid, ref.mode) for ref in references}) == 1:
+def _shared(by_file: Iterable[tuple[str, Reference]]) -> str:
+    """Return which target decides on owner and mode of a file's; empty where they are the same."""
+    each = grouped(by_file).values()
+    differ = (refs for refs in each if len({(ref.uid, ref.gid, ref.mode) for ref in refs}) > 1)
+    if not (references := next(differ, ())):
         return ""
     last = references[-1]
     others = ", ".join(ref.target for ref in references[:-1])
@@ -223,6 +306,8 @@ def _hand_made(
     files: tuple[FileFields, ...],
     own: AbstractSet[str],
     swarm: SwarmView,
+    *,
+    has: bool,
 ) -> frozenset[str] | Hold:
     """Return the ids of the hand-made secrets to move from.
 
@@ -230,7 +315,7 @@ def _hand_made(
 
     1. The files have targets: each hand-made secret under one of these. The engine refuses two
        references with one target, so what has it now is to be replaced.
-    2. A file without a target, and the service refers to a mirror: that is meant, and none is
+    2. A file without a target, and the service ``has`` it of a mirror: that is meant, and none is
        taken over.
     3. A file without a target, and what has such a name is all of bridges: it is held, since that
        is not this bridge's to move.
@@ -243,7 +328,7 @@ def _hand_made(
     targets = {file.target for file in files if file.target is not None}
     if targets:  # 1
         return frozenset(ref.secret_id for ref in candidates if ref.target in targets)
-    if service.references_to(own):  # 2
+    if has:  # 2
         return frozenset()
     if not candidates:  # 3
         return _not_owned(service, name, named[0], swarm)
@@ -329,8 +414,9 @@ def _taken(
     service: Service, swap: Swap, one: Reference, other: Reference, swarm: SwarmView
 ) -> Hold:
     """Return the hold that names the file in the way; what moves has no id yet."""
-    ours, theirs = (other, one) if other.secret_id == swap.to_id else (one, other)
-    if theirs.secret_id == swap.to_id:
+    new = {swap.to_id, *(file.id for file in swap.files.values())}
+    ours, theirs = (other, one) if other.secret_id in new else (one, other)
+    if theirs.secret_id in new:
         message = f"{service.name} cannot have both {one.target} and {other.target}"
         return Hold(
             secret=swap.secret, reason=Reason.TARGET_TAKEN, message=message, service=service.name

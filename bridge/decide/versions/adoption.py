@@ -55,6 +55,11 @@ def never_adopted(secret: DesiredSecret) -> str:
             f"{secret.name} is a leased credential, and no lease is known of what was made by hand:"
             " the first version that the bridge makes replaces it"
         )
+    if secret.content.files:
+        return (
+            f"{secret.name} has several files, which nothing made by hand ties together: the first"
+            " version that the bridge makes replaces them in the listed services"
+        )
     return ""
 
 

@@ -15,9 +15,11 @@ from bridge.decide.backoffs import backoff_of, trying_again
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.confirmation import many_missing, with_second_look
+from bridge.decide.versions.prune import stray_removals
 from bridge.decide.versions.target import Target, find_target
 from bridge.decide.versions.unreadable import not_understood, with_unread
-from bridge.model.cycle.actions import Chain, NoteState
+from bridge.model.cycle.actions import Chain, CreateSecret, NoteState
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 
 
@@ -55,18 +57,37 @@ def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) 
         targets: With what is decided about leased credentials.
         frozen: Whether much is gone in Vault at once.
     """
-    unlimited = tuple(targets)
+    unlimited = tuple(_as_configured(target, known) for target in targets)
     if known.swarm.unread:
         unlimited = tuple(with_unread(target, known.swarm) for target in unlimited)
     chosen = tuple(_after_failure(target, known) for target in unlimited)
     missing = many_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
     decision = Decision(
-        chains=_creations(chosen, known),
+        chains=(
+            *one_by_one(*stray_removals(known.instance, known.swarm)),
+            *_creations(chosen, known),
+        ),
         holds=(*([missing] if missing else []), *holds, *not_understood(known.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )
     return Versions(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
+
+
+def _as_configured(target: Target, known: Context) -> Target:
+    """Issue nothing that cannot fill its files, and name what services may keep of a new version.
+
+    They keep only what was made by the same rules: whoever changes those expects a rollout.
+    """
+    secret, create, swarm = target.secret, target.create, known.swarm
+    if secret.mistake:
+        hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.mistake)
+        return replace(target, create=None, hold=hold)
+    if known.rollout.skips_unchanged and isinstance(create, CreateSecret):
+        needed = (m for m in target.own if m.id in swarm.needed_ids and not m.leased)
+        keepable = tuple(m.id for m in needed if m.shape == secret.content.shape)
+        return replace(target, create=replace(create, keepable=keepable))
+    return target
 
 
 def _after_failure(target: Target, known: Context) -> Target:

@@ -20,22 +20,25 @@ def content_change(target: Target) -> str:
     mirror, wanted = target.usable, target.secret.content.shape
     if mirror is None or target.create or mirror.shape in ("", wanted):
         return ""
-    name = target.secret.name
     before, now = _said(mirror.shape), _said(wanted)
     words = f"{mirror.docker_name} was made with `{before}`, and the configuration has `{now}`"
     if before == now:
-        words = f"{mirror.docker_name} was made with another template than the configuration has"
-    if target.secret.leased:
-        how = f"it comes with the next generation, or at once with `vault-bridge rotate {name}`"
-    else:
-        how = f"it comes with the next version, or at once with `vault-bridge resync {name}`"
-    return f"{words}; {how}"
+        what = "content of a file" if mirror.file else "template"
+        words = f"{mirror.docker_name} was made with another {what} than the configuration has"
+    return f"{words}; {how_it_comes(target.secret)}"
+
+
+def how_it_comes(secret: DesiredSecret) -> str:
+    """Return when services get the content that the configuration has now."""
+    what, command = ("generation", "rotate") if secret.leased else ("version", "resync")
+    return f"it comes with the next {what}, or at once with `vault-bridge {command} {secret.name}`"
 
 
 def _said(shape: str) -> str:
     """Write a content's shape for people, to whom the digest of a template says nothing."""
     parts = shape.split(":")
-    return ":".join([parts[0], *parts[2:]]) if parts[0] == Format.TEMPLATE else shape
+    hashed = parts[0] in (Format.TEMPLATE, Format.FILES)
+    return ":".join([parts[0], *parts[2:]]) if hashed else shape
 
 
 def changed_contents(targets: Iterable[Target]) -> dict[str, Hold]:

@@ -25,7 +25,7 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
        then would lock them out.
     3. A version holds a value that is in use if it has the same bytes as the newest one, as where
        another field of the path was changed. So it does if another secret is from the same path,
-       and something has this version of that one.
+       and something has this version of that one, or a skipped service has one of its files.
     4. Tasks have lately failed on the newest one, which was good: it may turn out to be bad.
     5. Of a credential with a lease the bridge itself reports the end.
     """
@@ -33,7 +33,7 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
     if not target.mirrors or leased or swarm.blind or swarm.torn:  # 5
         return []
     newest, *older = target.mirrors
-    needed = _needed(newest, older, swarm) or _maybe_needed(newest, older, swarm, now)
+    needed = _needed(newest, older, swarm) or (older if failed_lately(newest, swarm, now) else [])
     kept = {mirror.id for mirror in (*needed, *_with_value_in_use(newest, older, swarm))}
     over = bool(newest.good) and not (needed or newest.quarantined)
     in_use = newest.identity, target.current  # after a restore these may be two
@@ -44,16 +44,13 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
     ]
 
 
-def _maybe_needed(
-    newest: SecretVersion, older: list[SecretVersion], swarm: SwarmView, now: float
-) -> list[SecretVersion]:
-    """Return the older versions if tasks have failed on the newest one lately (case 4)."""
-    failed = any(
+def failed_lately(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
+    """Return whether tasks have failed on a version lately, so that older ones may be needed."""
+    return any(
         task.failed and now - task.seen < LATELY and _speaks_against(newest, task, swarm)
         for service in swarm.services_by_secret.get(newest.id, ())
         for task in swarm.tasks_by_service.get(service.id, ())
     )
-    return older if failed else []
 
 
 def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
@@ -82,7 +79,7 @@ def _with_value_in_use(
         if mirror.id in equal or mirror.same in equal:
             equal |= {mirror.id, mirror.same} - {""}
             yield mirror
-        elif mirror.identity in swarm.identities_in_use:
+        elif mirror.identity in swarm.identities_in_use or mirror.id in swarm.standing_in:
             yield mirror
 
 

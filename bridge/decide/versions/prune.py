@@ -13,6 +13,7 @@ from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
+from bridge.model.stored.parts import SECRET
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Source
@@ -79,6 +80,21 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             why = f"unused, and {over}"
         removals.append(_removal(target, mirror, why))
     return Pruning(tuple(removals), tuple(wake))
+
+
+def stray_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
+    """Return the removals of files that no version names; they free names for this plan."""
+    return [
+        RemoveSecret(
+            secret=stray.labels[SECRET],
+            secret_id=stray.id,
+            docker_name=stray.name,
+            reason=Reason.OUTDATED,
+            why="unused, and a file of a version that was not completed, or is removed",
+            stray=True,
+        )
+        for stray in swarm.litter(instance)
+    ]
 
 
 def _unneeded(own: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:

@@ -19,6 +19,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.parts import is_part, part_names
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.verdicts import Verdict
@@ -27,7 +28,7 @@ from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import version_of
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import REMADE, SHAPE, labels_of
+from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
 from bridge.model.versions.names import names_of
 from bridge.model.versions.source import Identity
 
@@ -297,8 +298,8 @@ def _creation(
         former = usable if usable in known else known[0]
         former = _with_same_driver(former, target, swarm) if former else None
     holder: DockerSecret | None = None
-    for candidate in names_of(secret.name, current, remade):
-        holder = swarm.secret_by_lower_name.get(candidate.lower())
+    for candidate in names_of(secret.stem, current, remade):
+        holder = name_holder(secret, candidate, instance, swarm)
         if holder is None:
             return CreateSecret(
                 secret=secret.name,
@@ -310,21 +311,42 @@ def _creation(
                 why=why,
                 former=(former.id, former.docker_name) if former else None,
                 earlier=tuple((mirror.id, mirror.docker_name) for mirror in target.own),
+                files={mirror.id: mirror.files for mirror in target.own},
             )
-        mirror = swarm.mirror_by_id.get(holder.id)
-        if mirror is None or mirror.instance != instance:
+        ours = holder.id in swarm.mirror_by_id or is_part(holder.labels)
+        if not ours or holder.labels.get(INSTANCE) != instance:
             break
         # Ours, of another path or life of it, or adopted for another secret: take a suffix (I12).
+    return _name_taken(secret, current, holder, instance, swarm)
+
+
+def _name_taken(
+    secret: DesiredSecret,
+    current: Identity,
+    holder: DockerSecret | None,
+    instance: str,
+    swarm: SwarmView,
+) -> Hold:
     if holder is None:
         message = f"the names for version {current.version} are taken"
     elif not swarm.may_be_adopted(holder.id, instance):
         message = f"{holder.name} exists, and is another bridge's"
+    elif secret.content.files:
+        message = f"a secret {holder.name} exists without a bridge's labels: write another version"
     else:
         message = (
             f"a secret {holder.name} exists without a bridge's labels: where somebody made it by"
             f" hand, or removed them, `vault-bridge adopt {secret.name}` takes it over"
         )
     return _hold(secret, Reason.NOT_OWNED, message)
+
+
+def name_holder(
+    secret: DesiredSecret, docker_name: str, instance: str, swarm: SwarmView
+) -> DockerSecret | None:
+    """Return what has the name of a new version, or that of one of its parts."""
+    parts = part_names(secret.name, list(secret.content.by_file), docker_name).values()
+    return next(filter(None, (swarm.holder_of(n, instance) for n in (docker_name, *parts))), None)
 
 
 def _with_same_driver(

@@ -11,6 +11,7 @@ from fnmatch import fnmatchcase
 from bridge.model.configuration.precheck import Precheck
 from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.window import Window
+from bridge.model.versions.names import name_of_file
 from bridge.model.versions.source import Prefix, Source
 
 
@@ -62,6 +63,7 @@ class Format(StrEnum):
     JSON = "json"
     DOTENV = "dotenv"
     TEMPLATE = "template"
+    FILES = "files"
 
 
 class Decode(StrEnum):
@@ -106,6 +108,7 @@ class Content:
         lease: Fields with the lease of a credential: they are for the bridge, and no content.
         template_driver: Driver with which the engine expands the value for each task; empty where
             it does not.
+        files: For ``files``: the name and the content of each.
     """
 
     format: Format
@@ -115,6 +118,12 @@ class Content:
     trailing_newline: TrailingNewline = TrailingNewline.KEEP
     lease: KvLease | None = None
     template_driver: str = ""
+    files: tuple[tuple[str, Content], ...] = ()
+
+    @property
+    def by_file(self) -> dict[str, Content]:
+        """The content of each Docker secret of a version; without ``files``, the name is empty."""
+        return dict(self.files) or {"": self}
 
     @property
     def shape(self) -> str:
@@ -124,6 +133,9 @@ class Content:
             parts.append(self.field)
         if self.template is not None:
             parts.append(hashlib.sha256(self.template.encode()).hexdigest()[:16])
+        if self.files:
+            shapes = repr(sorted((name, content.shape) for name, content in self.files))
+            parts += [hashlib.sha256(shapes.encode()).hexdigest()[:16], *sorted(self.by_file)]
         if self.decode is not None:
             parts.append(f"decode={self.decode.value}")
         if self.trailing_newline != TrailingNewline.KEEP:
@@ -144,12 +156,14 @@ class FileFields:
             form: ``x`` for ``/run/secrets/x``.
         uid, gid: Owner, as digits.
         mode: Permission bits: with ``0o400`` the owner may read it, and nobody else.
+        file: Which of the secret's ``files`` it is; empty for all of them.
     """
 
     target: str | None = None
     uid: str | None = None
     gid: str | None = None
     mode: int | None = None
+    file: str = ""
 
     @property
     def says_nothing(self) -> bool:
@@ -216,6 +230,7 @@ class DesiredSecret:
         precheck: The database that each new credential has to log in to before services have it.
         stack_keys: Pairs of a stack and a key by which its files refer to the secret.
         adopt_names: Its hand-made Docker secrets besides ``name`` and ``name_vN``.
+        mistake: Why no credential would have what its files ask for; empty if one may.
     """
 
     name: str
@@ -229,6 +244,22 @@ class DesiredSecret:
     # Only commands read these two, so they are no part of the configuration's digest.
     stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     adopt_names: tuple[str, ...] = field(default=(), repr=False)
+    mistake: str = field(default="", repr=False)
+
+    @property
+    def names(self) -> dict[str, str]:
+        """What the Docker secrets of each file are called before ``_vN``; see ``by_file``."""
+        return {file: name_of_file(self.name, file) for file in self.content.by_file}
+
+    @property
+    def known_as(self) -> tuple[str, ...]:
+        """What its hand-made Docker secrets may be called, with or without ``_vN``."""
+        return (*self.names.values(), *self.adopt_names)
+
+    @property
+    def stem(self) -> str:
+        """The first of ``names``: that Docker secret has the labels of the whole version."""
+        return next(iter(self.names.values()))
 
     @property
     def leased(self) -> bool:
@@ -304,6 +335,7 @@ class Rollout:
         all_go_back: Whether a version that failed for one service is set aside for all.
         windows: Times at which rolls may begin; empty for any time.
         holds_drift: Whether a service that somebody moved away from its version is left there.
+        skips_unchanged: Whether a service keeps its tasks if a new version changes no file of it.
     """
 
     max_in_flight: int = 1
@@ -316,6 +348,7 @@ class Rollout:
     all_go_back: bool = False
     windows: tuple[Window, ...] = ()
     holds_drift: bool = False
+    skips_unchanged: bool = False
 
     def most_in_flight(self, concerned: int) -> int:
         """Return how many services may be under way at once.
@@ -383,4 +416,8 @@ class Desired:
     @property
     def digest(self) -> str:
         """A fingerprint of the configuration, which holds no value of any secret."""
-        return hashlib.sha256(repr(self).encode()).hexdigest()[:32]
+        text = repr(self)
+        # Plan files of releases without these fields name the digest, so they count only if set.
+        for absent in (", files=()", ", file=''", ", skips_unchanged=False"):
+            text = text.replace(absent, "")
+        return hashlib.sha256(text.encode()).hexdigest()[:32]

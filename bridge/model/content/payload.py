@@ -41,6 +41,19 @@ class Concealed:
         return self
 
 
+def render_files(fields: Mapping[str, Any], content: Content) -> dict[str, Concealed]:
+    """Return the value of each Docker secret of a version, by file; raises as ``render`` does."""
+    found = {}
+    for file, each in content.by_file.items():
+        try:
+            found[file] = render(fields, each)
+        except ContentRefused as error:
+            if not file:
+                raise
+            raise ContentRefused(error.reason, f"file {file}: {error.message}") from None
+    return found
+
+
 def render(fields: Mapping[str, Any], content: Content) -> Concealed:
     """Return the value of the Docker secret for the fields of a version.
 
@@ -68,6 +81,8 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             from bridge.model.content.template import fill  # noqa: PLC0415
 
             data = _encoded(fill(content.template or "", fields))
+        case Format.FILES:
+            raise ValueError("each of several files is rendered by itself")
         case _:
             assert_never(content.format)
     data = _ended(data, content.trailing_newline)

@@ -14,6 +14,7 @@ from bridge.model.configuration.precheck import Precheck
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.marks import By, RollRecord
+from bridge.model.stored.parts import StoredFile
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
@@ -40,6 +41,8 @@ class CreateSecret:
             turn out to be the same, nothing is created. None where there is no such secret.
         earlier: The same of earlier versions, newest first. The first one with the same bytes is
             noted: its value is still in use then.
+        files: The Docker secrets of those versions by file, by the version's id.
+        keepable: Ids of the versions whose unchanged files services may keep.
     """
 
     secret: str
@@ -51,6 +54,8 @@ class CreateSecret:
     why: str
     former: tuple[str, str] | None = None
     earlier: tuple[tuple[str, str], ...] = ()
+    files: Mapping[str, Mapping[str, StoredFile]] = field(default_factory=dict)
+    keepable: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -233,7 +238,8 @@ class Annotate:
     def durations(self) -> list[float]:
         """Seconds that each rollout took which it completes."""
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
-        return [max(0.0, moment(r.done) - moment(r.at)) for r in records if r.done and moment(r.at)]
+        done = (r for r in records if r.done and moment(r.at) and not r.skipped)
+        return [max(0.0, moment(r.done) - moment(r.at)) for r in done]
 
     @property
     def adopts(self) -> Identity | None:
@@ -301,6 +307,7 @@ class RemoveSecret:
     Attributes:
         prunes: Source of the secret where it stays in the configuration: the versions that services
             may go back to are then kept. None where an operator has let go of the whole secret.
+        stray: Whether it is a file that no version names.
     """
 
     secret: str
@@ -309,6 +316,7 @@ class RemoveSecret:
     reason: Reason
     why: str
     prunes: Source | None = None
+    stray: bool = False
 
     @property
     def summary(self) -> str:

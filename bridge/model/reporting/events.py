@@ -19,6 +19,7 @@ class Event(StrEnum):
     ALREADY_MIRRORED = "already_mirrored"
     MINTED = "minted"
     PRUNED = "pruned"
+    STRAY_REMOVED = "stray_removed"
     UNUSED = "unused"
     ADOPTED = "adopted"
 
@@ -134,6 +135,11 @@ EVENTS: Mapping[Event, About] = {
         _VERSION,
     ),
     Event.PRUNED: About("info", "a Docker secret that nothing needs was removed", _VERSION),
+    Event.STRAY_REMOVED: About(
+        "info",
+        "a file that belongs to no version was removed, as after a crash between two creations",
+        ("secret", "docker_secret", "reason", "message"),
+    ),
     Event.UNUSED: About(
         "info",
         "no task uses this version; you can revoke the values that the newest version replaced",

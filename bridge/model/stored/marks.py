@@ -14,13 +14,21 @@ No node has room or the image, say. That tells nothing about the version, which 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import ASIDE
+
+OF = "Of"
+"""Key of a recorded reference with the id of its version, if that is not its ``SecretID``."""
+
+
+def versions_in(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
+    """Return the ids of the versions, or hand-made secrets, that recorded references are to."""
+    return frozenset(ref.get(OF) or ref["SecretID"] for ref in references)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -45,6 +53,7 @@ class RollRecord:
             service rollback`` restores then, so it is no word against the version.
         untried: Whether the service was scaled to 0, so that no task was there to bake. ``before``
             is kept then. Once it has tasks again the record is open again.
+        skipped: Whether the service had the content of this version already, and kept its tasks.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -58,17 +67,20 @@ class RollRecord:
     baked: bool = False
     repairs: bool = False
     untried: bool = False
+    skipped: bool = False
 
     @property
     def before_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that going back would need."""
-        return frozenset(ref["SecretID"] for ref in self.before)
+        return versions_in(self.before)
 
     def write(self) -> str:
         """Return the label's value."""
         if self.done and not self.untried:
-            repairs = {"repairs": True} if self.repairs else {}
-            return json.dumps({"at": self.at, "done": self.done, **repairs})
+            how = {"repairs": self.repairs, "skipped": self.skipped}
+            return json.dumps(
+                {"at": self.at, "done": self.done} | {k: v for k, v in how.items() if v}
+            )
         raw = {
             "before": list(self.before),
             "index": self.index,
@@ -104,6 +116,7 @@ class RollRecord:
                 baked=bool(raw.get("baked")),
                 repairs=bool(raw.get("repairs")),
                 untried=bool(raw.get("untried")),
+                skipped=bool(raw.get("skipped")),
             )
             _ = record.before_ids
         except (ValueError, KeyError, TypeError, AttributeError):

@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
+from bridge.model.stored.parts import StoredFile, read_parts
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.rotation_request import Request
 from bridge.model.text.times import instant, moment
@@ -26,12 +27,14 @@ from bridge.model.versions.labels import (
     BLOCKED,
     END_ASKED,
     FAILED,
+    FILE,
     GOOD,
     REMADE,
     REQUESTED,
     ROLL,
     SAME,
     SHAPE,
+    UNCHANGED,
     UNUSED,
     labels_by_service,
     origin_of,
@@ -70,6 +73,10 @@ class SecretVersion:
         end_asked: The command of an operator that its credential is to end at once; else None.
         failed: When an operator dropped or replaced the mark of a failure on it, RFC 3339; else
             empty.
+        file: Which of the secret's ``files`` this Docker secret holds; empty without ``files``.
+        parts: The Docker secrets of its other files, by file.
+        unchanged: Ids of Docker secrets of earlier versions that services may keep in its place,
+            since they have the bytes of the same file of this one (``rollout.on_unchanged``).
         read_from: What it was read from, where it was.
         order: The sort key: the identity's, then which copy of the version it is.
         rotation: Name of the rotation to its version: see ``rotation_of``.
@@ -99,6 +106,9 @@ class SecretVersion:
     requested: Request | None = None
     end_asked: OperatorRequest | None = None
     failed: str = ""
+    file: str = ""
+    parts: Mapping[str, StoredFile] = field(default_factory=dict)
+    unchanged: frozenset[str] = frozenset()
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
@@ -110,6 +120,11 @@ class SecretVersion:
         object.__setattr__(self, "order", (*self.identity.order, self.remade))
         object.__setattr__(self, "rotation", rotation)
         object.__setattr__(self, "events", tuple((self.id, date) for date in self._dates()))
+
+    @property
+    def files(self) -> dict[str, StoredFile]:
+        """All its Docker secrets, by file."""
+        return {self.file: StoredFile(self.id, self.docker_name), **self.parts}
 
     @property
     def lease_role(self) -> Source | None:
@@ -284,6 +299,15 @@ class SecretVersion:
         blocks = {s: block for s, block in self.blocks.items() if s in services}
         return replace(self, records=records, asides=asides, blocks=blocks)
 
+    def with_parts_in(self, secret_ids: Collection[str]) -> SecretVersion:
+        """Return it without the parts that somebody removed, and then with a shape that shows it."""
+        parts = {file: part for file, part in self.parts.items() if part.id in secret_ids}
+        if len(parts) == len(self.parts):
+            return self
+        return replace(
+            self, parts=parts, shape=":".join(("files", "", *sorted((self.file, *parts))))
+        )
+
     @classmethod
     def read(cls, secret: DockerSecret) -> SecretVersion | None:
         """Return the mirror that a Docker secret is; None where no bridge made it."""
@@ -350,5 +374,8 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         requested=Request.read(labels[REQUESTED]) if REQUESTED in labels else None,
         end_asked=OperatorRequest.read(labels[END_ASKED]) if END_ASKED in labels else None,
         failed=labels.get(FAILED, ""),
+        file=labels.get(FILE, ""),
+        parts=read_parts(labels) if FILE in labels else _NONE,
+        unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _NOBODY,
         read_from=secret,
     )

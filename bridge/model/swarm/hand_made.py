@@ -14,7 +14,7 @@ def hand_made_in_use(
     secrets: Iterable[DesiredSecret], swarm: SwarmView
 ) -> Mapping[str, tuple[DockerSecret, ...]]:
     """Return them by the secret's name. A rotation replaces them only in listed services."""
-    owners = {name: each.name for each in secrets for name in (each.name, *each.adopt_names)}
+    owners = {name: each.name for each in secrets for name in each.known_as}
     return grouped(
         (owner, found)
         for found in swarm.secrets

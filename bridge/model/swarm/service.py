@@ -14,6 +14,7 @@ from functools import cached_property, lru_cache
 from posixpath import join, normpath
 from typing import Any
 
+from bridge.model.stored.marks import OF
 from bridge.model.versions.names import names_by_hand
 
 
@@ -22,9 +23,12 @@ class Reference:
     """A service's reference to a Docker secret, which its containers get as a file.
 
     Attributes:
+        secret_id: Id of the version, see ``by_version``; else that of the Docker secret.
         file_name: The engine's ``File.Name``, spelled as in the Spec.
         uid, gid: Owner of the file, as digits.
         mode: Permission bits of the file.
+        file: Which of a secret's ``files`` it is; else empty.
+        docker_id: Id of the Docker secret, if that is not ``secret_id``.
     """
 
     secret_id: str
@@ -33,6 +37,8 @@ class Reference:
     uid: str = "0"
     gid: str = "0"
     mode: int = 0o444
+    file: str = ""
+    docker_id: str = ""
 
     @property
     def target(self) -> str:
@@ -56,9 +62,13 @@ class Reference:
         """Return the reference as an object of the engine's API."""
         return {
             "File": {"Name": self.file_name, "UID": self.uid, "GID": self.gid, "Mode": self.mode},
-            "SecretID": self.secret_id,
+            "SecretID": self.docker_id or self.secret_id,
             "SecretName": self.secret_name,
         }
+
+    def recorded(self) -> dict[str, Any]:
+        """Return the reference as a roll record keeps it."""
+        return self.write() | ({OF: self.secret_id} if self.docker_id else {})
 
 
 STACK = "com.docker.stack.namespace"

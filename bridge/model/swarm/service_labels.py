@@ -19,6 +19,7 @@ _READ: Mapping[str, Callable[[str], Any]] = {
     "uid": read_owner,
     "gid": read_owner,
     "mode": read_mode,
+    "file": str,
 }
 
 

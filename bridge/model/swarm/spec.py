@@ -7,10 +7,12 @@ refer to one Docker secret several times, under different targets.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.model.configuration.desired import FileFields
+from bridge.model.stored.marks import OF
+from bridge.model.stored.parts import StoredFile
 from bridge.model.swarm.service import short_target
 
 Raw = Mapping[str, Any]
@@ -37,7 +39,7 @@ class Swap:
 
     Attributes:
         secret: Name in the configuration.
-        to_id, to_name: The Docker secret that they move to.
+        to_id, to_name: The version that they move to.
         from_name: Name of the Docker secret that they leave.
         replaces: Ids of the Docker secrets whose references move; empty where there are none yet.
         edits: File fields that change with the move.
@@ -45,6 +47,8 @@ class Swap:
         changes: Description of the changes of files.
         restore: References of a roll record that are put back as they were, in place of those that
             move; None where the service goes forward.
+        files: For a version with ``files``: the Docker secret for each target, before any edit.
+        drops: Targets that are taken away, since the configuration no longer has their file.
     """
 
     secret: str
@@ -56,15 +60,28 @@ class Swap:
     adds: tuple[FileFields, ...] = ()
     changes: tuple[str, ...] = ()
     restore: tuple[Mapping[str, Any], ...] | None = None
+    files: Mapping[str, StoredFile] = field(default_factory=dict, hash=False)
+    drops: frozenset[str] = frozenset()
+
+    @property
+    def to_names(self) -> str:
+        """The Docker secrets that the service gets."""
+        return ", ".join(dict.fromkeys(file.name for file in self.files.values())) or self.to_name
+
+    def at(self, target: str) -> dict[str, str]:
+        """Return the keys by which the reference at a target names its Docker secret."""
+        to_id, to_name = self.files.get(target, (self.to_id, self.to_name))
+        return {"SecretID": to_id, "SecretName": to_name}
 
     @property
     def summary(self) -> str:
         """One line that describes the move."""
-        words = f"{self.from_name} -> {self.to_name}" if self.from_name else f"add {self.to_name}"
-        if not self.to_name:
+        to = self.to_names
+        words = f"{self.from_name} -> {to}" if self.from_name else f"add {to}"
+        if not to:
             words = f"take {self.from_name} away"
-        if self.from_name == self.to_name:
-            words = self.to_name
+        if self.from_name == to:
+            words = to
         return f"{words} ({', '.join(self.changes)})" if self.changes else words
 
 
@@ -89,12 +106,13 @@ def moved(references: Iterable[Raw], swap: Swap) -> list[Raw]:
     """
     references = list(references)
     if swap.restore is not None:
-        return _restored(references, swap.replaces, swap.restore)
+        before = tuple({key: ref[key] for key in ref if key != OF} for ref in swap.restore)
+        return _restored(references, swap.replaces, before)
     added: list[Raw] = [_added(file, swap) for file in swap.adds]
     found: list[Raw] = []
     for ref in references:
         if ref["SecretID"] in swap.replaces:
-            found += [*added, _moved(ref, swap)]
+            found += added if _target(ref) in swap.drops else [*added, _moved(ref, swap)]
             added = []
         else:
             found.append(ref)
@@ -134,7 +152,7 @@ def _moved(ref: Raw, swap: Swap) -> Raw:
     for edit in swap.edits:
         if edit.at == at:
             file = _fixed(file, edit.file)
-    return {**ref, "SecretID": swap.to_id, "SecretName": swap.to_name, "File": file}
+    return {**ref, **swap.at(at), "File": file}
 
 
 def _fixed(file: Raw, wanted: FileFields) -> dict[str, Any]:
@@ -152,13 +170,13 @@ def _fixed(file: Raw, wanted: FileFields) -> dict[str, Any]:
 
 
 def _added(file: FileFields, swap: Swap) -> Raw:
+    target = swap.secret if file.target is None else file.target
     return {
         "File": {
-            "Name": swap.secret if file.target is None else file.target,
+            "Name": target,
             "UID": "0" if file.uid is None else file.uid,
             "GID": "0" if file.gid is None else file.gid,
             "Mode": 0o444 if file.mode is None else file.mode,
         },
-        "SecretID": swap.to_id,
-        "SecretName": swap.to_name,
+        **swap.at(target),
     }

@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.parts import is_part
 from bridge.model.stored.requests import Approval, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.verdicts import Refusal, Verdict
@@ -36,6 +37,7 @@ class Unread:
         id, name: Empty where they could not be read either.
         service_id: For a task: the id of its service; empty where that could not be read.
         error: Name of the exception that reading it ended with, or why in words.
+        secret: For a Docker secret: the secret that its labels name, if they do.
     """
 
     kind: str
@@ -43,6 +45,7 @@ class Unread:
     name: str
     service_id: str = ""
     error: str = ""
+    secret: str = ""
 
     def __str__(self) -> str:
         name = self.name or self.id
@@ -50,9 +53,8 @@ class Unread:
 
     def may_be_of(self, secret: str) -> bool:
         """Return whether it may be a Docker secret with a version of the secret of this name."""
-        return self.kind == "secret" and self.name.lower().startswith(
-            f"{secret}_v".lower() if self.name else ""
-        )
+        by_name = not self.name or self.name.lower().startswith(f"{secret}_v".lower())
+        return self.kind == "secret" and (by_name or self.secret == secret)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,6 +79,8 @@ class SwarmView:
         nodes: Fingerprint of the nodes, see ``surroundings_of``.
         unclear: Ids of services that exist and of which nothing else is known.
         container: Id of the container that this bridge runs in; empty where it runs in none.
+        standing_in: Ids of the versions whose Docker secrets something has, or may go back to, in
+            place of a later version with the same content: see ``by_version``.
     """
 
     as_of: float
@@ -96,6 +100,7 @@ class SwarmView:
     nodes: str = ""
     unclear: frozenset[str] = frozenset()
     container: str = ""
+    standing_in: frozenset[str] = frozenset()
 
     @cached_property
     def blind(self) -> bool:
@@ -115,6 +120,7 @@ class SwarmView:
         an id for a second time.
         """
         read = tuple(m for secret in self.secrets if (m := SecretVersion.read(secret)))
+        read = tuple(m.with_parts_in(self.secret_by_id) if m.parts else m for m in read)
         if any(unread.kind == "service" for unread in self.unread):
             return read  # it is not known which services exist
         alive = self.service_by_id.keys() | self.unclear
@@ -157,7 +163,7 @@ class SwarmView:
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret was made by hand, or is this bridge's and lost labels."""
         secret = self.secret_by_id.get(secret_id)
-        if secret is None or secret_id in self.mirror_by_id:
+        if secret is None or secret_id in self.mirror_by_id or is_part(secret.labels):
             return False
         return secret.labels.get(INSTANCE, instance) == instance
 
@@ -165,6 +171,23 @@ class SwarmView:
     def secret_by_lower_name(self) -> Mapping[str, DockerSecret]:
         """Docker secrets by name in lower case: names are unique regardless of case."""
         return {secret.name.lower(): secret for secret in self.secrets}
+
+    @cached_property
+    def strays(self) -> tuple[DockerSecret, ...]:
+        """The parts that no version names, of any instance."""
+        parts = [secret for secret in self.secrets if is_part(secret.labels)]
+        named = {part.id for m in self.mirrors if m.parts for part in m.parts.values()}
+        return tuple(part for part in parts if part.id not in named)
+
+    def litter(self, instance: str) -> list[DockerSecret]:
+        """Return the strays of one bridge that nothing can need."""
+        own = (stray for stray in self.strays if stray.labels.get(INSTANCE) == instance)
+        return [s for s in own if not (self.blind or self.torn or s.id in self.needed_ids)]
+
+    def holder_of(self, name: str, instance: str) -> DockerSecret | None:
+        """Return the Docker secret that keeps a bridge from a name; litter is removed first."""
+        holder = self.secret_by_lower_name.get(name.lower())
+        return None if holder is None or holder in self.litter(instance) else holder
 
     @cached_property
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
@@ -269,9 +292,11 @@ class SwarmView:
         2. Those of each PreviousSpec: ``docker service rollback`` fails without them.
         3. Those that an open roll record would put back.
         4. Those that a service without tasks may go back to once it has some.
+        5. Those that stand in for any of these.
         """
         previous = (service.previous for service in self.services if service.previous)
-        return self.used_ids.union(self.before_ids, *previous, *self._before_untried())
+        recorded = self.before_ids.union(*self._before_untried())
+        return self.used_ids.union(recorded, self.standing_in, *previous)
 
     def _before_untried(self) -> Iterator[frozenset[str]]:
         for mirror in self.mirrors:

@@ -16,8 +16,8 @@ from bridge.model.versions.source import Identity, Source, source_from
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
 LAYOUT = f"{PREFIX}layout"
-OWN_LAYOUT = 1
-"""The newest layout of labels that this bridge knows, and the one that it writes.
+OWN_LAYOUT = 2
+"""The newest layout of labels that this bridge knows. It writes the oldest one that will do.
 
 It is raised where an older bridge would misunderstand what a newer one writes, and act on it. What
 an older one may leave unread needs no new number. A Docker secret without one is of the first.
@@ -30,6 +30,9 @@ ADOPTED = f"{PREFIX}adopted"
 ASIDE = f"{PREFIX}aside"
 UNUSED = f"{PREFIX}unused"
 SAME = f"{PREFIX}same"
+UNCHANGED = f"{PREFIX}unchanged"
+FILE = f"{PREFIX}file"
+PARTS = f"{PREFIX}parts"
 ASKED = f"{PREFIX}asked"
 REQUESTED = f"{PREFIX}requested"
 FAILED = f"{PREFIX}failed"
@@ -110,7 +113,7 @@ def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
         f"{PREFIX}source": source_label(identity.source),
         f"{PREFIX}created": identity.created,
         f"{PREFIX}path_created": identity.path_created,
-        LAYOUT: str(OWN_LAYOUT),
+        LAYOUT: "1",
     }
 
 

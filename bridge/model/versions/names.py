@@ -31,6 +31,11 @@ def is_valid_name(name: str) -> bool:
     return len(name) <= MAX_NAME and _NAME.fullmatch(name) is not None
 
 
+def name_of_file(secret: str, file: str) -> str:
+    """Return what the Docker secrets of a file are called before ``_vN``; ``file`` may be empty."""
+    return f"{secret}_{file}" if file else secret
+
+
 def names_of(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
     """Return the names that the Docker secret of a version may get, the first free one first.
 

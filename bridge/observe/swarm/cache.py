@@ -23,8 +23,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
+from bridge.model.swarm.by_version import by_version
 from bridge.model.swarm.service import MOVING, Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import state_config_name
@@ -40,7 +42,7 @@ each. If there are more, everything is listed."""
 Event = Mapping[str, Any]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Seen:
     """One look, and what the next one needs from it.
 
@@ -54,6 +56,11 @@ class Seen:
     down: frozenset[str]
     known: frozenset[str] | None
     indexes: Mapping[str, int]
+
+    @cached_property
+    def by_version(self) -> SwarmView:
+        """The view that decisions are made on."""
+        return by_version(self.view)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -170,7 +177,7 @@ class SwarmCache:
             return None
         if now >= self._whole_at + WHOLE or seen.view.unread:
             return None
-        outdated.services |= moving(seen.view, self._instance)
+        outdated.services |= moving(seen.by_version, self._instance)
         if outdated.is_much:
             return None
         return seen, Again(

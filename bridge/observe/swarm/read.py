@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from bridge.errors import NOT_UNDERSTOOD, NotFound, SwarmUnreachable
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, shared
+from bridge.model.stored.parts import SECRET
 from bridge.model.stored.requests import (
     RESUMED,
     read_approvals,
@@ -54,7 +55,7 @@ def look_at_swarm(swarm: Swarm, instance: str, now: float) -> SwarmView:
     Raises:
         SwarmUnreachable: The swarm gives no usable answer; a partial look counts as none.
     """
-    return see_swarm(swarm, instance, now).view
+    return see_swarm(swarm, instance, now).by_version
 
 
 def see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
@@ -242,7 +243,7 @@ def _unread(kind: str, raw: Json, error: Exception) -> Unread:
 
     own, name = text("ID"), text("Spec", "Name")
     why = str(error) if isinstance(error, NewerLayout) else type(error).__name__
-    return Unread(kind, own, name, text("ServiceID"), why)
+    return Unread(kind, own, name, text("ServiceID"), why, text("Spec", "Labels", SECRET))
 
 
 def _text(value: Any) -> str:

@@ -44,7 +44,7 @@ class SwarmWatch:
             return self.look_at_all()
         self.cache.keep(seen)
         self.is_whole = False
-        return seen.view
+        return seen.by_version
 
     def look_at_all(self) -> SwarmView:
         """Look at the whole swarm.
@@ -58,7 +58,7 @@ class SwarmWatch:
         seen = replace(seen, view=replace(seen.view, container=self._container))
         self.cache.keep(seen, now)
         self.is_whole = True
-        return seen.view
+        return seen.by_version
 
     def _look_again(self, seen: Seen, again: Again) -> Seen | None:
         """Look at some objects; None where the whole swarm is to be looked at.

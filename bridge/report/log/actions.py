@@ -102,7 +102,7 @@ def event_of(action: Action) -> Event:
         case WakeUpdater():
             return Event.UPDATER_WOKEN
         case RemoveSecret():
-            return Event.PRUNED
+            return Event.STRAY_REMOVED if action.stray else Event.PRUNED
         case Annotate() | NoteState():
             return action.transition
 

@@ -124,7 +124,8 @@ _HEAD = """\
 """
 
 _REST = """\
-# rollout:
+rollout:
+  on_unchanged: skip        # no restart for an unchanged file; the default is roll
 #   max_in_flight: 1        # services that are rolled at the same time
 #   bake: 30s               # how long every task must stay up before a version counts as good
 #   timeout: 10m            # without any new good task for so long, the roll has failed

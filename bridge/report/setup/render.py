@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
@@ -33,6 +33,8 @@ class Names:
     """The Docker secret that each configured secret should be now.
 
     Attributes:
+        current: The version by the name of the secret, or ``<secret>_<file>``, with the name of
+            that file's Docker secret.
         absent: Secrets without a mirrored version, for which there is no name yet.
     """
 
@@ -53,10 +55,19 @@ def current_names(desired: Desired, swarm: SwarmView) -> Names:
         own = swarm.mirrors_of(desired.instance, secret.name)
         usable = (m for m in own if m.identity.source == secret.source and not m.quarantined)
         newest = next((m for m in usable if not (m.leased and m.leased.over)), None)
-        if newest:
-            found[secret.name] = newest
-    absent = tuple(secret.name for secret in desired.secrets if secret.name not in found)
-    return Names(found, absent)
+        for file, name in secret.names.items():
+            if newest and file in newest.files:
+                found[name] = replace(newest, docker_name=_name_in_use(newest, file, swarm))
+    names = (name for secret in desired.secrets for name in secret.names.values())
+    return Names(found, tuple(name for name in names if name not in found))
+
+
+def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
+    """Prefer the earlier Docker secret that all services kept: any other name restarts them."""
+    services = swarm.services_by_secret.get(version.id, ())
+    references = (ref for service in services for ref in service.references_to([version.id]))
+    used = {ref.secret_name for ref in references if ref.file == file}
+    return used.pop() if len(used) == 1 else version.files[file].name
 
 
 def override(names: Names, compose_version: str = "") -> str:

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import name_of_file
 from bridge.report.setup.stack_file import Stack
 
 _VERSION = re.compile(r"_v\d+(_[a-z2-7]{4})?\Z")
@@ -54,8 +55,13 @@ def keys_in_files(stack: Stack, desired: Desired, swarm: SwarmView) -> dict[str,
 def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
     """Return the secret's name by each name that a stack may have for its Docker secret."""
     mirrors = (m for each in desired.secrets for m in swarm.mirrors_of(desired.instance, each.name))
-    given = {name: each.name for each in desired.secrets for name in (each.name, *each.adopt_names)}
-    return {mirror.docker_name: mirror.secret for mirror in mirrors} | given
+    made = {at.name: name_of_file(m.secret, file) for m in mirrors for file, at in m.files.items()}
+    adopted = {name: each.name for each in desired.secrets for name in each.adopt_names}
+    return made | _own_names(desired) | adopted
+
+
+def _own_names(desired: Desired) -> dict[str, str]:
+    return {name: name for secret in desired.secrets for name in secret.names.values()}
 
 
 def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dict[str, str]:
@@ -76,7 +82,7 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
                 hint="name its files, as in `vault-bridge render stack.yml`, or one with --stack",
             )
         stack = stack or stacks.pop()
-    return {secret.name: secret.name for secret in desired.secrets} | _configured(desired, stack)
+    return _own_names(desired) | _configured(desired, stack)
 
 
 def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
@@ -109,4 +115,4 @@ def _uses(desired: Desired, swarm: SwarmView) -> Iterator[tuple[str, str]]:
     for service in swarm.services:
         for reference in service.references:
             if service.stack and reference.secret_id in own:
-                yield service.stack, own[reference.secret_id]
+                yield service.stack, name_of_file(own[reference.secret_id], reference.file)

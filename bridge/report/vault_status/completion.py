@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bridge.decide.versions.marks import failed_lately
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
@@ -95,5 +96,7 @@ def _is_retired(mirror: SecretVersion, complete: SecretVersion, swarm: SwarmView
         return bool(mirror.leased.ended)
     if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:
         return False
+    if mirror.id in swarm.standing_in:  # only its unchanged files are in use
+        return not failed_lately(complete, swarm, swarm.as_of)
     never_marked = mirror.outlived or mirror.identity.source != complete.identity.source
     return bool(mirror.unused) or never_marked

@@ -1,0 +1,59 @@
+"""Stores the content of a version in Docker secrets, and compares it with what is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from bridge.errors import NotFound, SwarmRefused
+from bridge.model.content.payload import Concealed
+from bridge.model.cycle.actions import CreateSecret, MintGeneration
+from bridge.model.stored.parts import StoredFile, first_labels, part_labels, part_names
+from bridge.model.versions.labels import SAME, UNCHANGED
+from bridge.servers.swarm import Swarm
+
+Data = Mapping[str, Concealed]
+"""The value of each file of a version."""
+
+
+def store(
+    swarm: Swarm, action: CreateSecret | MintGeneration, data: Data, labels: Mapping[str, str]
+) -> None:
+    """Create the Docker secrets of a version; only the last write commits it (I10).
+
+    Raises as ``Swarm.create_secret`` does. A later cycle removes the parts that this leaves behind.
+    """
+    files, driver = list(data), action.content.template_driver
+    parts = {}
+    for file, name in part_names(action.secret, files, action.docker_name).items():
+        made = swarm.create_secret(name, data[file], part_labels(labels, file), driver)
+        parts[file] = StoredFile(made, name)
+    labels = {**labels, **first_labels(files[0], parts)}
+    swarm.create_secret(action.docker_name, data[files[0]], labels, driver)
+
+
+def holds(swarm: Swarm, files: Mapping[str, StoredFile], data: Data) -> bool:
+    """Return whether a version has these very files; raises as ``Swarm.holds`` does."""
+    return files.keys() == data.keys() and all(swarm.holds(*files[f], data[f]) for f in data)
+
+
+def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str, StoredFile]:
+    """Return the Docker secrets of ``former``, or of one of ``earlier``."""
+    return action.files.get(version[0]) or {"": StoredFile(*version)}
+
+
+def likeness(swarm: Swarm, action: CreateSecret, data: Data) -> dict[str, str]:
+    """Return the labels that name what earlier versions have of the same bytes.
+
+    So it is where another field of the path was changed.
+    """
+
+    def same(files: Mapping[str, StoredFile], wanted: Data) -> bool:
+        with suppress(SwarmRefused, NotFound):  # it may be gone by now
+            return holds(swarm, files, wanted)
+        return False
+
+    whole = next((v[0] for v in action.earlier if same(stored_files(action, v), data)), "")
+    kept = (pair for version in action.keepable for pair in action.files[version].items())
+    unchanged = ",".join(at.id for file, at in kept if same({file: at}, {file: data[file]}))
+    return {label: ids for label, ids in ((SAME, whole), (UNCHANGED, unchanged)) if ids}

@@ -1,0 +1,97 @@
+"""Shows services and tasks with the versions that they have, in place of Docker secrets.
+
+Mostly these are the same. But a version with several files has several Docker secrets, and with
+``rollout.on_unchanged: skip`` the Docker secret of an earlier version stands in for a later one
+with the same content. After this step no rule needs to know either.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from bridge.model.stored.marks import OF
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Reference, Service, Task
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.versions.labels import FILE, UNCHANGED
+
+
+def by_version(view: SwarmView) -> SwarmView:
+    """Return the view of what the engine listed, with the id of a version for each of its files."""
+    if not any(FILE in secret.labels or UNCHANGED in secret.labels for secret in view.secrets):
+        return view
+    owners = _Owners(view)
+    return replace(
+        view,
+        services=tuple(map(owners.service, view.services)),
+        tasks=tuple(map(owners.task, view.tasks)),
+        standing_in=frozenset(owners.standing_in()),
+    )
+
+
+class _Owners:
+    """Finds the version of each Docker secret of a bridge."""
+
+    def __init__(self, view: SwarmView) -> None:
+        self._view = view
+        self._made_for = {file.id: each for each in view.mirrors for file in each.files.values()}
+        self._known: dict[tuple[str, frozenset[str]], dict[str, str]] = {}
+
+    def service(self, service: Service) -> Service:
+        versions, previous = self._versions(service.id, service.secret_ids), service.previous
+        references = tuple(self._reference(ref, versions) for ref in service.references)
+        if previous:
+            # A rollback by hand rejects the version that was rolled out, and any that was skipped.
+            own = (self._made_for[each].id for each in previous & self._made_for.keys())
+            previous = frozenset((*self._versions(service.id, previous).values(), *own))
+        return replace(service, references=references, previous=previous)
+
+    def task(self, task: Task) -> Task:
+        ids = frozenset(self._versions(task.service_id, task.secret_ids).values())
+        return task if ids == task.secret_ids else replace(task, secret_ids=ids)
+
+    def standing_in(self) -> Iterator[str]:
+        view = self._view
+        uses = {(service.id, service.secret_ids) for service in view.services}
+        uses |= {(task.service_id, task.secret_ids) for task in view.tasks if task.unfinished}
+        pairs = [pair for use in uses for pair in self._versions(*use).items()]
+        records = (record for mirror in view.mirrors for record in mirror.records.values())
+        pairs += [(ref["SecretID"], ref[OF]) for r in records for ref in r.before if OF in ref]
+        for docker_id, version_id in pairs:
+            if (own := self._made_for.get(docker_id)) and own.id != version_id:
+                yield own.id
+
+    def _reference(self, ref: Reference, versions: Mapping[str, str]) -> Reference:
+        secret, version_id = self._view.secret_by_id.get(ref.secret_id), versions[ref.secret_id]
+        docker_id = "" if version_id == ref.secret_id else ref.secret_id
+        file = secret.labels.get(FILE, "") if secret else ""
+        return replace(ref, secret_id=version_id, docker_id=docker_id, file=file)
+
+    def _versions(self, service_id: str, held: frozenset[str]) -> Mapping[str, str]:
+        """Return the version's id for each Docker secret of a spec or task; others keep theirs."""
+        if (service_id, held) not in self._known:
+            found = self._known[service_id, held] = {each: each for each in held}
+            ours = {each: self._made_for[each] for each in held & self._made_for.keys()}
+            for secret, ids in grouped(
+                ((v.instance, v.secret), i) for i, v in ours.items()
+            ).items():
+                same = (v for v in self._view.mirrors_of(*secret) if v.unchanged.issuperset(ids))
+                later = [version for version in same if _may_count(version, service_id)]
+                settled = all(_is_settled(ours[each], service_id) for each in ids)
+                newest = max(later, key=lambda v: v.created, default=None) if settled else None
+                found |= {each: (newest or ours[each]).id for each in ids}
+        return self._known[service_id, held]
+
+
+def _is_settled(version: SecretVersion, service_id: str) -> bool:
+    """Return whether a service is known to work on a version; else its rollout is judged first."""
+    doubt = version.unproven_record(service_id) or version.aside_for(service_id)
+    return not doubt and bool(version.good or version.has_baked(service_id))
+
+
+def _may_count(version: SecretVersion, service_id: str) -> bool:
+    """Not if it is set aside, or is being rolled out: old and new tasks must then be told apart."""
+    record = version.open_record(service_id)
+    rolled_out = record is not None and not (record.back or version.id in record.before_ids)
+    return not (rolled_out or version.aside_for(service_id))
