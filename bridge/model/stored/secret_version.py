@@ -300,7 +300,7 @@ class SecretVersion:
         return replace(self, records=records, asides=asides, blocks=blocks)
 
     def with_parts_in(self, secret_ids: Collection[str]) -> SecretVersion:
-        """Return it without the parts that somebody removed, and then with a shape that shows it."""
+        """Return it without the parts that somebody removed; its shape then shows that."""
         parts = {file: part for file, part in self.parts.items() if part.id in secret_ids}
         if len(parts) == len(self.parts):
             return self
