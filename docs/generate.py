@@ -138,7 +138,7 @@ def _scalar(field: Json) -> str:
         return "an octal mode"
     kinds = {"string": "a text", "integer": "a whole number", "number": "a number"}
     kinds["boolean"] = "`true` or `false`"
-    return kinds[field["type"]]
+    return {**kinds, "object": "mapping"}[field["type"]]
 
 
 def _text(default: object) -> str:

@@ -169,7 +169,7 @@ def _trees(data: dict[str, Any]) -> Found:
 
 
 def _lease_rules(data: dict[str, Any]) -> Found:
-    leased = " and ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
+    leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
     for name, secret in _mapping(data.get("secrets")).items():
         given = _given(secret)
         if not given or any(kind.noun.leased for kind in given):

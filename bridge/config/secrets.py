@@ -108,7 +108,7 @@ class Secret(Model):
     """One secret, besides where it comes from: see ``secret_model``."""
 
     lease: Lease | None = None
-    """For `database` and `static`: when a new generation is made and the former one revoked."""
+    """For all but `kv`: when a new generation is made and the former one revoked."""
     precheck: Precheckable | None = None
     """For `database` and `static`: the database that each new credential has to log in to before a
     service gets it, as in `postgresql://db.example.net:5432/shop`."""

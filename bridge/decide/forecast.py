@@ -173,7 +173,8 @@ def _minted(instance: str, action: MintGeneration, vault: VaultView, now: float)
     if isinstance(document, StaticDocument) and not action.rotate and action.role in document.roles:
         made = document.roles[action.role].rotated
     labels = _labels(instance, action, made)
-    return DockerSecret(f"planned {action.docker_name}", action.docker_name, now, labels)
+    ready = now - source.delay  # so that the rollouts which follow are forecast too
+    return DockerSecret(f"planned {action.docker_name}", action.docker_name, ready, labels)
 
 
 def _labels(instance: str, action: MintGeneration, made: str) -> dict[str, str]:

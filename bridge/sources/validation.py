@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
@@ -30,15 +30,19 @@ def of_template(name: str, secret: Mapping[str, Any]) -> Mistakes:
         yield ("secrets", name, "template"), mistake
 
 
-def of_credential(name: str, secret: Mapping[str, Any]) -> Mistakes:
+def of_credential(
+    name: str, secret: Mapping[str, Any], fields: Sequence[str] = ("username", "password")
+) -> Mistakes:
     """Yield mistakes about the content of a credential.
 
-    A credential has a username and a password, so its template can be tested here.
+    Args:
+        fields: Those that it has, with which its template is tested; empty if they are not known.
     """
+    listed = " and ".join(", ".join(f"`{field}`" for field in fields).rsplit(", ", 1))
     if "template" not in secret:
         if secret.get("format", "raw") == "raw":
             message = (
-                "a credential has a `username` and a `password`: `format: json`, or `template`"
+                f"a credential has {listed or 'several fields'}: `format: json`, or `template`"
             )
             yield ("secrets", name, "format"), message
         if "decode" in secret:
@@ -46,11 +50,17 @@ def of_credential(name: str, secret: Mapping[str, Any]) -> Mistakes:
         return
     mistakes = list(of_template(name, secret))
     yield from mistakes
-    if not mistakes and isinstance(secret["template"], str):
+    if fields and not mistakes and isinstance(secret["template"], str):
         from bridge.model.content.template import fill  # noqa: PLC0415 - as above
 
         try:
-            fill(secret["template"], {"username": "u", "password": "p"})
+            fill(secret["template"], {field: field[0] for field in fields})
         except ContentRefused as error:
-            message = f"with `username` and `password`: {error.message}"
+            message = f"with {listed}: {error.message}"
             yield ("secrets", name, "template"), message
+
+
+def of_precheck(name: str, secret: Mapping[str, Any]) -> Mistakes:
+    """Yield the mistake of a `precheck` for what is no login of a database."""
+    if "precheck" in secret:
+        yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"

@@ -165,6 +165,11 @@ class Lab:
         secret = {kind: database, "services": mapped, **form, **more}
         self._secrets[self.name(name)] = secret
 
+    def issued(self, name: str, services: Mapping[str, Json], **secret: Any) -> None:
+        """Add a secret of any kind, with all its keys but ``services``."""
+        mapped = {self.name(service): dict(file) for service, file in services.items()}
+        self._secrets[self.name(name)] = {**secret, "services": mapped}
+
     def without(self, name: str) -> None:
         """Take a secret out of the configuration."""
         del self._secrets[self.name(name)]

@@ -135,6 +135,8 @@ def _keep(found: Generation, due: Due | None, known: Context, *, newest: bool, m
     now = known.now
     lease_at, renewals = _keep_lease(found, now)
     decision = _keep_custody(found, now) + renewals
+    if found.ready_at:
+        decision += Decision(wake=(found.ready_at,))
     static = not found.mirror.identity.source.has_lease
     if not newest:
         what = "password" if static else "lease"
@@ -148,6 +150,8 @@ def _keep(found: Generation, due: Due | None, known: Context, *, newest: bool, m
             return replace(_next_one(found, due, due.at, known), why=due.why, decision=decision)
     if static:
         return Need("nothing, its password stays valid", decision=decision)
+    if found.lease and not found.lease.renewable:
+        return Need("its credential expires", found.lease.ends, decision=decision)
     return Need("its lease is renewed", lease_at, decision=decision)
 
 
@@ -186,7 +190,7 @@ def _keep_lease(found: Generation, now: float) -> tuple[float | None, Decision]:
     mirror, lease = found.mirror, found.lease
     at: float | None = None
     decision = NOTHING
-    renewable = lease and mirror.identity.source.has_lease
+    renewable = lease and lease.renewable and mirror.identity.source.has_lease
     if lease and renewable and (found.trouble or not _at_its_end(lease, found.longest)):
         at = _renew_at(mirror, lease)
         decision = _renewed(renew_lease(mirror, _patience(lease, now)), at, now)

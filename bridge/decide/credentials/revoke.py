@@ -2,6 +2,7 @@
 
 It is marked ``retiring``, shortened once to ``grace``, and Vault then ends it by itself, whatever
 becomes of the bridge. Its end is verified before its custody is revoked and its Docker secret goes.
+What Vault cannot shorten is ended by the bridge, once the grace is over.
 """
 
 from __future__ import annotations
@@ -180,9 +181,8 @@ def retire(found: Generation, absent: frozenset[str], rules: LeaseRules, known: 
     why = "it failed, and nothing uses it any more" if failed(mirror) else _UNUSED
     mark = tending(mirror, Tend.RETIRE, Reason.RETIRING, why, at=known.now, absent=absent)
     chain: Chain = (mark,)
-    if mirror.identity.source.has_lease:
-        chain = (mark, _ending(mirror, rules, why, absent))
-    # What has no lease Vault does not end by itself: that is done after the grace.
+    if mirror.identity.source.has_lease and found.lease and found.lease.renewable:
+        chain = (mark, _ending(mirror, _grace(mirror, rules), why, absent))
     return Need("it is being revoked", decision=Decision(chains=(chain,), ending=True))
 
 
@@ -195,11 +195,20 @@ def _goes_on(mirror: SecretVersion, now: float) -> Need:
     return Need(GOES_ON, decision=Decision(chains=(over,), ending=True))
 
 
+def _grace(mirror: SecretVersion, rules: LeaseRules) -> float:
+    return 0.0 if (mirror.leased and mirror.leased.at_once) or failed(mirror) else rules.grace
+
+
+def _grace_ends(mirror: SecretVersion, rules: LeaseRules, known: Context) -> float:
+    """Return when the grace of a generation is over, counted from its mark."""
+    marked = moment(mirror.leased.retiring if mirror.leased else "", float("inf"))
+    return known.memory.since(mirror.id, marked, known.now) + _grace(mirror, rules)
+
+
 def _ending(
-    mirror: SecretVersion, rules: LeaseRules, why: str, absent: frozenset[str]
+    mirror: SecretVersion, grace: float, why: str, absent: frozenset[str]
 ) -> TendGeneration:
     at_once = mirror.leased.at_once if mirror.leased else ""
-    grace = 0.0 if at_once or failed(mirror) else rules.grace
     step = Tend.SHORTEN if grace else Tend.REVOKE
     even_used = at_once == END_FIRST
     return tending(
@@ -224,10 +233,15 @@ def end_of(
     if not mirror.identity.source.has_lease:
         return _rotated(mirror, absent, rules, known, frozen=frozen)
     why = _wanted_first(mirror, known.swarm) or "it is marked for revocation"
-    action = _ending(mirror, rules, why, absent)
     if _is_stuck(lease, known.now):
         return _stuck(mirror, lease, known.now)
-    shorten = lease.ends > known.now + action.grace + SLACK and not frozen
+    at = _grace_ends(mirror, rules, known)
+    if not lease.renewable and known.now < at < lease.ends:
+        waiting = Decision(wake=(at,), ending=at <= known.now + SOON)
+        return Need("its lease is revoked", at, decision=waiting)
+    action = _ending(mirror, _grace(mirror, rules) if lease.renewable else 0.0, why, absent)
+    in_time = known.now + action.grace if lease.renewable else max(at, known.now)
+    shorten = lease.ends > in_time + SLACK and not frozen
     decision = Decision(
         chains=one_by_one(action if shorten else None),
         wake=(lease.ends + 0.5,),
@@ -249,9 +263,7 @@ def _rotated(
     assert leased  # noqa: S101 - it is marked for its end
     if leased.at_once != END_FIRST and known.swarm.is_shared(mirror.id):
         return _goes_on(mirror, now)  # a secret that was renamed took it over in the meantime
-    grace = 0.0 if leased.at_once or failed(mirror) else rules.grace
-    marked = moment(leased.retiring, float("inf")) if leased.retiring else now - grace
-    at = known.memory.since(mirror.id, marked, now) + grace
+    at = _grace_ends(mirror, rules, known)
     first = leased.at_once == END_FIRST
     why = _wanted_first(mirror, known.swarm) or "nothing uses its password any more"
     rotate = tending(mirror, Tend.ROTATE, Reason.RETIRING, why, absent=absent, even_used=first)

@@ -42,6 +42,7 @@ class Generation:
         longest: When its role lets no lease of its age live on; None where not known.
         unknown: Why it could not be looked at.
         trouble: Why Vault does not renew its lease; empty where it does.
+        ready_at: When its credential begins to work; None once it does.
     """
 
     mirror: SecretVersion
@@ -54,6 +55,7 @@ class Generation:
     longest: float | None = None
     unknown: Unknown | None = None
     trouble: str = ""
+    ready_at: float | None = None
 
     @property
     def live(self) -> bool:
@@ -133,12 +135,18 @@ def _living(found: Generation, known: Context) -> Generation:
         found = replace(found, trouble=backoff.message)
     source = mirror.lease_role
     role = known.vault.paths.get(source) if source else None
-    if lease and isinstance(role, RoleDocument):
+    if lease and isinstance(role, RoleDocument) and role.max_ttl:
         found = replace(found, longest=lease.started + role.max_ttl)
-    found = replace(found, hard_end=_hard_end(found, role))
+    found = replace(found, hard_end=_hard_end(found, role), ready_at=_ready_at(mirror, known))
     if custody and not (custody.renewed or custody.period or custody.foreign):
         return replace(found, stage=Stage.PROVISIONAL)
     return found
+
+
+def _ready_at(mirror: SecretVersion, known: Context) -> float | None:
+    delay = mirror.identity.source.delay
+    at = known.memory.since(mirror.id, mirror.created, known.now) + delay
+    return at if known.now < at else None
 
 
 def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Generation:
@@ -179,12 +187,10 @@ def vanished(known: Context) -> dict[str, float]:
 def _hard_end(found: Generation, role: Document | Unreadable | None) -> float | None:
     """Return when a generation ends whatever is done: the end of its lease, or of its custody."""
     lease, custody, ends = found.lease, found.custody, list[float]()
-    if lease and found.longest is not None and isinstance(role, RoleDocument):
+    if found.longest is not None:
         ends.append(found.longest)
-        if lease.renewed and lease.granted < role.default_ttl * CAPPED:
-            ends.append(lease.ends)
-    if lease and found.trouble:
-        ends.append(lease.ends)  # its user is gone, or its role
+    if lease and (found.trouble or not lease.renewable or _is_capped(found.mirror, lease, role)):
+        ends.append(lease.ends)
     if custody and custody.foreign:
         ends.append(custody.ends)  # nobody here makes it longer
     elif custody and custody.longest:
@@ -192,6 +198,13 @@ def _hard_end(found: Generation, role: Document | Unreadable | None) -> float | 
     elif custody and custody.renewed and not custody.period:
         ends.append(custody.ends)
     return min(ends, default=None)
+
+
+def _is_capped(mirror: SecretVersion, lease: Life, role: Document | Unreadable | None) -> bool:
+    """Return whether the last renewal gave less than usual: some engines tell no more."""
+    first = mirror.leased.ttl if mirror.leased else 0
+    usual = first or (role.default_ttl if isinstance(role, RoleDocument) else 0.0)
+    return lease.renewed and lease.granted < usual * CAPPED
 
 
 def forced_from(found: Generation, timeout: float) -> float | None:

@@ -35,7 +35,9 @@ def _with_stages(target: Target, found: Sequence[Generation]) -> Target:
         target,
         ended=frozenset(g.mirror.id for g in found if g.over),
         unproven={
-            g.mirror.id: _unproven(g) for g in found if not g.over and g.stage != Stage.ALIVE
+            g.mirror.id: _unproven(g)
+            for g in found
+            if not g.over and (g.stage != Stage.ALIVE or g.ready_at)
         },
         destroyed=target.destroyed | ended,
     )
@@ -86,6 +88,10 @@ def _unproven(found: Generation) -> Hold:
         return Hold(
             secret=mirror.secret, reason=Reason.CUSTODY_PROVISIONAL, message=message, waits=True
         )
+    if found.ready_at:
+        message = f"{mirror.docker_name} is ready at {timestamp(found.ready_at)} (`ready_after`)"
+        reason, until = Reason.SETTLING, found.ready_at
+        return Hold(secret=mirror.secret, reason=reason, message=message, until=until, waits=True)
     if unknown is None:
         message = (
             f"the lease of {mirror.docker_name} was not found; the bridge looks again to be sure"

@@ -29,6 +29,7 @@ from bridge.model.versions.labels import (
     RETIRING,
     ROLE,
     TRIES,
+    TTL,
     USER,
     VANISHED,
 )
@@ -55,6 +56,7 @@ class Leased:
         tries: How many generations were made since the last good one, this one included.
         vanished: When leases before it were found to have vanished, as far as they still count.
         user: Name of the database user, which is no credential; empty where it is not known.
+        ttl: Seconds that its lease was given at first; 0 where only its role tells.
     """
 
     role: str
@@ -66,6 +68,7 @@ class Leased:
     tries: int = 1
     vanished: tuple[str, ...] = ()
     user: str = ""
+    ttl: int = 0
 
     @property
     def over(self) -> bool:
@@ -78,7 +81,7 @@ class Leased:
         lease, accessor = labels.get(LEASE, ""), labels.get(ACCESSOR, "")
         if not labels.get(ROLE) or bool(lease) != bool(accessor):
             return None
-        tries = labels.get(TRIES, "")
+        tries, ttl = labels.get(TRIES, ""), labels.get(TTL, "")
         return cls(
             role=labels[ROLE],
             lease=lease,
@@ -89,6 +92,7 @@ class Leased:
             tries=int(tries) if tries.isdecimal() else 1,
             vanished=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
             user=labels.get(USER, ""),
+            ttl=int(ttl) if ttl.isdecimal() else 0,
         )
 
 

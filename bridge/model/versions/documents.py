@@ -85,7 +85,7 @@ class Unreadable:
 
 @dataclass(frozen=True, slots=True)
 class RoleDocument:
-    """The TTLs of a dynamic role of Vault's database engine, in seconds.
+    """The TTLs of a dynamic role, in seconds; both 0 where the engine does not tell them.
 
     Attributes:
         default_ttl: How long a lease lives at first, and after each renewal.
@@ -139,6 +139,7 @@ class Life:
         failed: Vault's error where it is expired and could not be revoked; else empty.
         foreign: Of a token: whether it is no custody token of this configuration. It is never
             touched, and the leases that belong to it end with it.
+        renewable: Whether Vault changes its end on request, to a later or to an earlier time.
     """
 
     started: float
@@ -149,6 +150,7 @@ class Life:
     longest: float = 0.0
     failed: str = ""
     foreign: bool = False
+    renewable: bool = True
 
     def moved(self, by: float) -> Life:
         """Return the same life on a clock that was set forward by so many seconds."""

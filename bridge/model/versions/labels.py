@@ -50,6 +50,7 @@ AT_ONCE = f"{PREFIX}at_once"
 END_ASKED = f"{PREFIX}end_asked"
 TRIES = f"{PREFIX}tries"
 VANISHED = f"{PREFIX}vanished"
+TTL = f"{PREFIX}ttl"
 WOKEN = f"{PREFIX}woken"
 """The one label that is written on a service: it wakes an updater that hangs on a dead node."""
 
@@ -113,7 +114,7 @@ def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
         f"{PREFIX}source": source_label(identity.source),
         f"{PREFIX}created": identity.created,
         f"{PREFIX}path_created": identity.path_created,
-        LAYOUT: "1",
+        LAYOUT: str(identity.source.layout),
     }
 
 

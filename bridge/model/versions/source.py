@@ -76,6 +76,9 @@ class Source(ABC):
 
     Of a versioned source: whether a version may hold the lease of a credential."""
 
+    layout: ClassVar[int] = 1
+    """The layout of labels that its Docker secrets need: see ``OWN_LAYOUT``."""
+
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         # ``dataclass(slots=True)`` makes a class a second time, which takes the place of the first.
@@ -91,7 +94,7 @@ class Source(ABC):
     def place(self) -> str:
         """What follows the mount in messages, as Vault's own commands write it.
 
-        Of a leased source with leases: the API path at which a read makes a credential.
+        Of a leased source with leases: the API path that makes a credential.
         """
 
     # --- the label of its Docker secrets ----------------------------------------------------------
@@ -161,6 +164,16 @@ class Source(ABC):
     def role_name(self) -> str:
         """Name of the role whose leases these are; empty where it has none of its own."""
         return ""
+
+    @property
+    def request(self) -> tuple[str, Mapping[str, Any]]:
+        """The HTTP method and the parameters with which ``place`` makes a credential."""
+        return "GET", {}
+
+    @property
+    def delay(self) -> float:
+        """Seconds that a new credential needs before it works; no service gets it earlier."""
+        return 0.0
 
     def lease_role(self, leased: StoredLease) -> Source | None:
         """Return whose lease a Docker secret's labels name; None where it is not one to touch."""

@@ -20,7 +20,6 @@ from bridge.observe.vault.schedule import (
     watch_period,
     with_lists,
 )
-from bridge.sources.database.source import DatabaseRole
 from bridge.sources.static.source import StaticRoles
 
 QUIET_RPS = 2.0
@@ -62,7 +61,7 @@ class Load:
         sources = [unit.sources[0] for unit in units]
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
-        extra += sum(isinstance(source, DatabaseRole) for source in sources)
+        extra += sum(bool(source.lease_prefix) for source in sources)
         return cls(len(units), urgent, extra, lists, lookups)
 
 

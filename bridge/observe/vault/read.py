@@ -173,4 +173,5 @@ def read_life(raw: Json, now: float) -> Life:
         period=float(raw.get("period") or 0),
         longest=float(raw.get("explicit_max_ttl") or 0),
         failed=failed,
+        renewable=raw.get("renewable") is not False,
     )

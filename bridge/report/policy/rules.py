@@ -170,7 +170,8 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if needed_lease_rules(desired, vault) else None
     rules += (role,) if role else ()
-    return (*rules, *bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
+    rules += (*bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
+    return tuple(dict.fromkeys(rules))
 
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:

@@ -41,8 +41,8 @@ class Vault:
         kv: Requests for KV v2 paths.
         folders: Requests for many KV v2 paths at once.
         lists: Requests for all KV v2 paths below a prefix.
-        leases: Requests for dynamic roles of the database engine.
-        statics: Requests for its static roles.
+        leases: Requests for dynamic roles and their leases.
+        statics: Requests for static roles of the database engine.
     """
 
     def __init__(

@@ -67,7 +67,7 @@ _PROXY_RETRIES = (
 
 _NEW_TOKEN = re.compile(r"auth/(token/create/.+|.+/login)")
 _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-accessor")
-_DATABASE = re.compile(r"sys/leases/renew|.+/(creds|rotate-role)/[^/]+")
+_DATABASE = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
 
 
 class RateLimit:

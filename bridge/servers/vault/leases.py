@@ -6,10 +6,12 @@ that created it. The token is used for that one request and forgotten; only its 
 
 from __future__ import annotations
 
+import json
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field
-from urllib.parse import quote
+from http import HTTPStatus
+from urllib.parse import quote, urlencode
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
@@ -50,16 +52,19 @@ class Issued:
     Attributes:
         fields: The engine's data; for the database engine ``username`` and ``password``.
         issued: Vault's ``issue_time`` of the lease.
+        ttl: Seconds that the lease was given.
     """
 
     lease: str = field(repr=False)
     accessor: str = field(repr=False)
     fields: Json = field(repr=False)
     issued: str
+    ttl: int = field(default=0, kw_only=True)
+    renewable: bool = field(default=True, kw_only=True)
 
 
 class Leases:
-    """Leases of the database engine.
+    """Leases of any engine.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, ``LoginRefused`` if it
     does not accept the bridge's credential, and ``VaultRefused`` if it refuses only this request.
@@ -153,24 +158,39 @@ class Leases:
         return data_of(answer, "auth")
 
     def _issued(self, role: Source, token: str, accessor: str) -> Issued:
-        place = quote(f"{role.mount}/{role.place}")  # of any engine, so no method of hvac's fits
         try:
-            answer = self._session.http.get(place, token, write=True)
+            answer = self._ask(role, token) or {"lease_id": "", "data": {}}
             lease, fields = str(answer["lease_id"]), answer["data"]
+            ttl, renewable = int(answer.get("lease_duration") or 0), bool(answer.get("renewable"))
         except HttpError as error:
             raise _not_issued(error, role) from None
-        except (KeyError, TypeError):
+        except (KeyError, TypeError, ValueError):
             raise VaultUnreachable("Vault's answer is not understood") from None
+        if not lease:
+            hint = "name a path that creates credentials, as in rabbitmq/creds/ROLE"
+            raise VaultRefused(Reason.VAULT_REFUSED, f"{role} answers without a lease", hint=hint)
         if not lease.startswith(role.lease_prefix) or not isinstance(fields, dict):
             raise VaultUnreachable(f"Vault's answer for {role} is not understood")
         for pause in (*CATCH_UP, 0.0):  # a standby may not have the lease yet
             if found := self.lease(lease):
-                return Issued(lease, accessor, fields, str(found["issue_time"]))
+                issued = str(found["issue_time"])
+                return Issued(lease, accessor, fields, issued, ttl=ttl, renewable=renewable)
             self._session.http.cancellation.sleep(pause)
         raise VaultUnreachable(
             f"Vault does not find the lease that it has just issued for {role}",
             hint="a standby may be far behind; point `vault.address` at the active node",
         )
+
+    def _ask(self, role: Source, token: str) -> Json | None:
+        http, (method, data) = self._session.http, role.request
+        place = quote(f"{role.mount}/{role.place}")  # of any engine, so no method of hvac's fits
+        answer: Json | None
+        if method == "GET":
+            query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in data.items()}
+            answer = http.get(f"{place}?{urlencode(query)}" if data else place, token, write=True)
+        else:
+            answer = http.post(place, token, dict(data), write=True)
+        return answer
 
     def token_role(self) -> Json | None:
         """Read the token role for custody tokens; None if there is no role of that name.
@@ -247,9 +267,13 @@ def _not_issued(error: HttpError, role: Source) -> VaultError:
     reason, message = Reason.VAULT_REFUSED, f"Vault answered {error.text} for {role}"
     hint = remedy(error)
     if error.forbidden:
-        reason, hint = Reason.CUSTODY_REFUSED, "the custody's policy must grant `read` on it"
+        capability = "read" if role.request[0] == "GET" else "update"
+        reason = Reason.CUSTODY_REFUSED
+        hint = f"the custody's policy must grant `{capability}` on it"
         if "invalid token" in error.text:
             hint = "the custody token expired meanwhile: raise `vault.custody.provisional_ttl`"
+    elif error.status == HTTPStatus.METHOD_NOT_ALLOWED:
+        hint = "correct `method`"
     elif not hint and (refused := refused_statement(error.text)):
         message = f"the database refuses a creation statement of {role}: {refused}"
         hint = "correct the role's `creation_statements`"

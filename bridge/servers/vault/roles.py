@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from http import HTTPStatus
 from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
@@ -17,7 +18,7 @@ VAULTS_OWN_MAX = 768 * 3600.0
 
 
 class Roles:
-    """Dynamic roles of the database engine. Every method raises ``VaultError``."""
+    """Dynamic roles of any engine. Every method raises ``VaultError``."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -39,7 +40,11 @@ class Roles:
         data = self.definition(role, patient=patient)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        mount = self.mount(f"{role.mount}/roles/{role.role_name}", patient=patient)
+        return self.capped(role, f"{role.mount}/roles/{role.role_name}", data, patient=patient)
+
+    def capped(self, role: Source, place: str, data: Json, *, patient: bool) -> RoleDocument:
+        """Return the TTLs in the definition of a role, within those of its mount."""
+        mount = self.mount(place, patient=patient)
         try:
             default, longest = float(data["default_ttl"]), float(data["max_ttl"])
         except (KeyError, TypeError, ValueError):
@@ -47,6 +52,34 @@ class Roles:
             raise VaultUnreachable(message) from None
         longest = min(filter(None, (longest, mount.max_ttl)), default=VAULTS_OWN_MAX)
         return RoleDocument(min(default or mount.default_ttl or VAULTS_OWN_MAX, longest), longest)
+
+    def find(self, role: Source, place: str, *, patient: bool) -> Json | None:
+        """Read a role at an API path; None if the engine keeps no roles there."""
+        try:
+            return data_of(self._session.read(quote(place), patient=patient))
+        except HttpError as error:
+            if error.status == HTTPStatus.METHOD_NOT_ALLOWED or _is_unrouted(error):
+                return None
+            absent = VaultRefused(Reason.ROLE_MISSING, f"there is no role at {place}")
+            raise refusal(error, role, place, "read", absent=absent) from None
+
+    def methods(self, role: Source, *, patient: bool = True) -> frozenset[str]:
+        """Return the HTTP methods of the path that makes credentials; empty if that is not told.
+
+        This is `vault path-help`, which any token may ask for, and which makes nothing.
+        """
+        place = f"{role.mount}/{role.place}"
+        try:
+            answer = self._session.read(f"{quote(place)}?help=1", patient=patient)
+        except HttpError as error:
+            if not _is_unrouted(error):
+                raise refusal(error, role, place, "read") from None
+            message = f"no engine in Vault serves {role}"
+            hint = "correct `path`; `vault secrets list` and `vault path-help MOUNT` help"
+            raise VaultRefused(Reason.MOUNT_MISSING, message, hint=hint) from None
+        paths = ((answer or {}).get("openapi") or {}).get("paths") or {}
+        told = {str(key).upper() for operations in paths.values() for key in operations}
+        return frozenset(told & {"GET", "POST"})
 
     def max_lease_ttl(self, mount: str, below: str) -> float:
         """Read the maximum that applies to a mount, also on OpenBao; 0 if that is not granted."""
@@ -68,3 +101,8 @@ class Roles:
             default, longest = config["default_lease_ttl"], config["max_lease_ttl"]
             self._mounts[path] = RoleDocument(float(default), float(longest))
         return self._mounts.get(path, RoleDocument(0.0, 0.0))
+
+
+def _is_unrouted(error: HttpError) -> bool:
+    signs = ("unsupported path", "no handler for route")
+    return error.not_found and any(sign in error.text for sign in signs)

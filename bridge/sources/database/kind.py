@@ -10,18 +10,17 @@ from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.database.checks import check_revocation, check_role
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kind import InUse, Kind, NewCredential, Prepared, keys_of
+from bridge.sources.kind import keys_of
+from bridge.sources.leasing import LeasingKind
 from bridge.sources.lives import span
 from bridge.sources.logins import check_whole_login
-from bridge.sources.validation import Mistakes, mapping, of_credential
+from bridge.sources.validation import Mistakes, of_credential
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -36,7 +35,7 @@ class DatabaseSection(Model):
     """Name of the role."""
 
 
-class Database(Kind[DatabaseRole, DatabaseSection]):
+class Database(LeasingKind[DatabaseRole, DatabaseSection]):
     """A leased source: each generation is a credential of its own, with a lease."""
 
     describes: ClassVar[str] = "A dynamic role of the database engine: the bridge owns the leases."
@@ -52,44 +51,16 @@ class Database(Kind[DatabaseRole, DatabaseSection]):
     ) -> Mistakes:
         """Yield mistakes about the content, and about a login that cannot create custody tokens."""
         yield from of_credential(name, secret)
-        vault = mapping(document.get("vault"))
-        auth = mapping(vault.get("auth"))
-        alone = auth.get("method") == "token" or auth.get("secret_id_wrapped") is True
-        if alone and "custody" not in vault:
-            message = "with this login a leased credential needs `vault.custody.token_role`"
-            yield ("secrets", name, "database"), message
+        yield from super().mistakes(name, secret, document)
 
     def look(self, vault: Vault, source: DatabaseRole, *, patient: bool) -> Document:
         """Return the role's lease durations."""
         return vault.leases.role(source, patient=patient)
 
-    def prepare(
-        self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
-    ) -> Prepared | str:
-        """Return how to create the next credential, held by a custody token of its own."""
-        del in_use  # nobody has it yet
-        role = action.source
-        assert isinstance(role, DatabaseRole)  # noqa: S101 - it is of this kind
-
-        def make() -> NewCredential:
-            issued = vault.leases.issue(role, meta)
-            return NewCredential(
-                issued.fields,
-                issued.issued,
-                lease_labels(issued.lease, issued.accessor, role.role),
-                lambda: vault.leases.let_go(issued.accessor),
-            )
-
-        return Prepared(make)
-
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
         place = f"{source.mount}/roles/{source.role}"
         return (Rule(place, ("read",), "see how long its credentials live"), _tune_rule(source))
-
-    def custody_rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
-        """Return the rules for a custody token: only to create a credential."""
-        return (Rule(f"{source.mount}/creds/{source.role}", ("read",), "make a credential"),)
 
     def check(
         self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float

@@ -1,0 +1,1 @@
+"""Credentials of any engine that answers with a lease."""

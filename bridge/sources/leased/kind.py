@@ -1,0 +1,149 @@
+"""The kind ``leased``: how a path of any engine is configured, watched and checked."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+
+from pydantic import AfterValidator, BeforeValidator, Field
+
+from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.keys.base import Model, Text
+from bridge.keys.values import Duration, VaultPath
+from bridge.model.configuration.desired import Desired
+from bridge.model.reasons import Reason
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.documents import Document, RoleDocument
+from bridge.model.versions.labels import TTL
+from bridge.model.versions.source import Source
+from bridge.sources.database.checks import check_role
+from bridge.sources.kind import NewCredential, keys_of
+from bridge.sources.leased.source import LeasedPath, digest_of
+from bridge.sources.leasing import LeasingKind
+from bridge.sources.lives import span
+from bridge.sources.logins import check_whole_login
+from bridge.sources.validation import Mistakes, mapping, of_credential, of_precheck
+
+if TYPE_CHECKING:
+    from bridge.servers.vault import Vault
+    from bridge.servers.vault.leases import Issued
+
+_VAULTS_OWN = ("auth", "cubbyhole", "identity", "sys")
+_UNTOLD = RoleDocument(0.0, 0.0)
+
+
+def _of_an_engine(path: str) -> str:
+    mount, _, rest = path.partition("/")
+    if not rest or mount in _VAULTS_OWN:
+        raise ValueError("a path of a secrets engine is needed, as in rabbitmq/creds/shop")
+    if "?" in path:
+        raise ValueError("parameters go into `data`")
+    return path
+
+
+def _upper(value: object) -> object:
+    return value.upper() if isinstance(value, str) else value
+
+
+class LeasedSection(Model):
+    """A path of any engine that answers with a lease."""
+
+    path: Annotated[VaultPath, AfterValidator(_of_an_engine)]
+    """The API path with its mount, as for `vault read`: `rabbitmq/creds/shop`."""
+    method: Annotated[Literal["GET", "POST", "PUT"], BeforeValidator(_upper)] = "GET"
+    """`GET` as `vault read`; `POST` or `PUT` as `vault write`."""
+    data: dict[Text, Any] = Field(default={})
+    """Parameters of the request. Put no secret here."""
+    ready_after: Duration = 0.0
+    """How long a new credential needs before it works; no service gets it earlier."""
+
+
+class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
+    """A leased source of which only the request is known, and not the fields of the answer."""
+
+    describes: ClassVar[str] = "A path of any engine that answers with a lease."
+    noun: ClassVar[type[Source]] = LeasedPath
+    section: ClassVar[type[Model]] = LeasedSection
+
+    def source(self, section: LeasedSection, namespace: str) -> LeasedPath:
+        """Return the path with its request."""
+        mount, _, endpoint = section.path.partition("/")
+        return LeasedPath(
+            namespace=namespace,
+            mount=mount,
+            endpoint=endpoint,
+            method="GET" if section.method == "GET" else "POST",  # PUT is the same to Vault
+            data=section.data,
+            digest=digest_of(section.data),
+            ready_after=section.ready_after,
+        )
+
+    def mistakes(
+        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
+    ) -> Mistakes:
+        """Yield mistakes about the content, the login, and parameters that fit no query."""
+        yield from of_credential(name, secret, fields=())
+        yield from of_precheck(name, secret)
+        yield from super().mistakes(name, secret, document)
+        section = mapping(secret.get(self.key))
+        if _upper(section.get("method", "GET")) == "GET":
+            message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
+            for key, value in mapping(section.get("data")).items():
+                if not isinstance(value, str | int | float):
+                    yield ("secrets", name, self.key, "data", key), message
+
+    def look(self, vault: Vault, source: LeasedPath, *, patient: bool) -> Document:
+        """Return the role's lease durations, if the engine has roles and keeps them there."""
+        roles = vault.leases.roles
+        for place in source.role_paths:
+            role = roles.find(source, place, patient=patient)
+            if role is None:
+                continue
+            told = all(isinstance(role.get(key), int | float) for key in ("default_ttl", "max_ttl"))
+            return roles.capped(source, place, role, patient=patient) if told else _UNTOLD
+        roles.methods(source, patient=patient)  # raises if nothing serves the path
+        return _UNTOLD
+
+    def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
+        """Note the lease's TTL; refuse one that would be replaced before it is ready."""
+        made = super().accept(vault, source, issued)
+        if not issued.renewable and issued.ttl <= 2 * source.delay:
+            made.let_go()
+            message = f"leases of {source} last {span(issued.ttl)} and cannot be renewed"
+            hint = "give them more than twice `ready_after`"
+            raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
+        return replace(made, labels={**made.labels, TTL: str(issued.ttl)})
+
+    def rules(self, source: LeasedPath) -> tuple[Rule, ...]:
+        """Return the rules for the bridge's own token. Without Vault the engine is not known."""
+        why = "see the role, which engines keep below roles/ or role/"
+        return tuple(Rule(place, ("read",), why) for place in source.role_paths)
+
+    def check(
+        self, vault: Vault, source: LeasedPath, seen: Document, desired: Desired, now: float
+    ) -> Iterator[Finding]:
+        """Report a wrong method and short leases, and what only a credential would show."""
+        del now
+        where = keys_of(source, desired)
+        yield from check_whole_login(source, desired)
+        try:
+            methods = vault.leases.roles.methods(source)
+        except VaultRefused as error:
+            yield Finding(Level.ERROR, where, f"{error.reason}: {error}", Exit.HELD)
+            return
+        except VaultError as error:
+            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+            return
+        if methods and source.method not in methods:
+            message = f"{source} takes no {source.method}: set `method: {min(methods)}`"
+            yield Finding(Level.ERROR, where, message, Exit.HELD)
+            return
+        unknown = "whether it accepts the request and has the fields that are used"
+        if isinstance(seen, RoleDocument) and seen != _UNTOLD:
+            yield from check_role(source, seen, desired)
+        else:
+            unknown += ", and how long its leases last"
+        message = f"Vault serves {source}; only the first credential shows {unknown}"
+        yield Finding(Level.NOTE, where, message)

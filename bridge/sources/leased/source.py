@@ -1,0 +1,107 @@
+"""A path of any engine: each generation is its answer to one request, with a lease."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, ClassVar
+
+from bridge.model.versions.source import Source
+
+_BY_ROLE = ("creds", "sts")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class LeasedPath(Source):
+    """An API path that creates credentials. With other parameters it is another source.
+
+    Attributes:
+        mount: The first part of the path; the engine's mount may be longer.
+        endpoint: The rest of the path.
+        data: The parameters; empty if it was read from a label, which keeps only ``digest``.
+        digest: Of the parameters; empty without any.
+    """
+
+    key: ClassVar[str] = "leased"
+    leased: ClassVar[bool] = True
+    layout: ClassVar[int] = 2
+
+    namespace: str
+    mount: str
+    endpoint: str
+    method: str = "GET"
+    data: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    digest: str = ""
+    ready_after: float = 0.0
+
+    __str__ = Source.__str__
+
+    @property
+    def place(self) -> str:
+        """The API path that creates its credentials."""
+        return self.endpoint
+
+    @property
+    def label(self) -> Mapping[str, object]:
+        """All but the parameters."""
+        return {
+            "endpoint": self.endpoint,
+            "method": self.method,
+            "digest": self.digest,
+            "ready_after": self.ready_after,
+        }
+
+    @classmethod
+    def from_label(cls, namespace: str, mount: str, label: Mapping[str, Any]) -> LeasedPath | None:
+        """Read back ``label``."""
+        if "endpoint" not in label:
+            return None
+        return cls(
+            namespace=namespace,
+            mount=mount,
+            endpoint=str(label["endpoint"]),
+            method=str(label["method"]),
+            digest=str(label.get("digest", "")),
+            ready_after=float(label.get("ready_after", 0.0)),
+        )
+
+    @property
+    def request(self) -> tuple[str, Mapping[str, Any]]:
+        """As configured."""
+        return self.method, self.data
+
+    @property
+    def delay(self) -> float:
+        """As configured."""
+        return self.ready_after
+
+    @property
+    def role_name(self) -> str:
+        """The last part of the path, which most engines take as the role."""
+        return self.endpoint.rpartition("/")[2]
+
+    @property
+    def role_paths(self) -> tuple[str, ...]:
+        """Where engines keep the role of ``MOUNT/creds/ROLE``; empty for a path of another form."""
+        *mount, verb, role = f"{self.mount}/{self.endpoint}".split("/")
+        if not mount or verb not in _BY_ROLE:
+            return ()
+        return tuple("/".join((*mount, folder, role)) for folder in ("roles", "role"))
+
+    @property
+    def lease_prefix(self) -> str:
+        """The beginning of the id of each of its leases; the bridge touches no other lease."""
+        return f"{self.mount}/{self.endpoint}/"
+
+    @property
+    def not_remade(self) -> str:
+        """Why no generation is ever recreated."""
+        return "Vault gives a leased credential out once, and it is in its Docker secret only"
+
+
+def digest_of(data: Mapping[str, Any]) -> str:
+    """Return a text that is the same for the same parameters, in whichever order."""
+    text = json.dumps(data, sort_keys=True)
+    return hashlib.sha256(text.encode()).hexdigest()[:16] if data else ""

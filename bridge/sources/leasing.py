@@ -1,0 +1,58 @@
+"""What all kinds share whose credentials live by a lease."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.stored.leased import lease_labels
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.source import Source
+from bridge.sources.kind import InUse, Kind, M, NewCredential, Prepared, S
+from bridge.sources.validation import Mistakes, mapping
+
+if TYPE_CHECKING:
+    from bridge.servers.vault import Vault
+    from bridge.servers.vault.leases import Issued
+
+
+class LeasingKind(Kind[S, M]):
+    """A kind that sends ``Source.request`` with a custody token of its own for each generation."""
+
+    def mistakes(
+        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
+    ) -> Mistakes:
+        """Yield the mistake of a login that cannot create custody tokens."""
+        del secret
+        vault = mapping(document.get("vault"))
+        auth = mapping(vault.get("auth"))
+        alone = auth.get("method") == "token" or auth.get("secret_id_wrapped") is True
+        if alone and "custody" not in vault:
+            message = "with this login a leased credential needs `vault.custody.token_role`"
+            yield ("secrets", name, self.key), message
+
+    def prepare(
+        self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
+    ) -> Prepared | str:
+        """Return how to create the next credential."""
+        del in_use  # nobody has it yet
+        return Prepared(
+            lambda: self.accept(vault, action.source, vault.leases.issue(action.source, meta))
+        )
+
+    def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
+        """Return what Vault has issued as a credential. Whoever refuses it must end it."""
+        return NewCredential(
+            issued.fields,
+            issued.issued,
+            lease_labels(issued.lease, issued.accessor, source.role_name),
+            lambda: vault.leases.let_go(issued.accessor),
+        )
+
+    def custody_rules(self, source: S) -> tuple[Rule, ...]:
+        """Return the rules for a custody token: only to create a credential."""
+        method, data = source.request
+        capability = "read" if method == "GET" else "update"
+        place = f"{source.mount}/{source.place}"
+        return (Rule(place, (capability,), "make a credential", tuple(sorted(data))),)
