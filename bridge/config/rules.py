@@ -136,12 +136,14 @@ def _given(secret: object) -> list[AnyKind]:
 
 
 def _origins(data: dict[str, Any]) -> Found:
-    known = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS)
+    keys = [f"`{kind.key}`" for kind in kinds.KINDS]
+    # It begins as in earlier releases, for whoever matches the text.
+    needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
     for name, secret in _mapping(data.get("secrets")).items():
         given = [kind.key for kind in _given(secret)]
         if len(given) != 1:
             what = f"found {' and '.join(given)}" if given else "none is given"
-            yield ("secrets", name), f"exactly one of {known} is needed; {what}"
+            yield ("secrets", name), f"{needed}; {what}"
 
 
 def _kinds(data: dict[str, Any]) -> Found:
@@ -170,13 +172,14 @@ def _trees(data: dict[str, Any]) -> Found:
 
 def _lease_rules(data: dict[str, Any]) -> Found:
     leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
+    users = {"lease": leased, "precheck": "`database` and `static`"}
     for name, secret in _mapping(data.get("secrets")).items():
         given = _given(secret)
         if not given or any(kind.noun.leased for kind in given):
             continue
-        for key in ("lease", "precheck"):
+        for key, others in users.items():
             if key in _mapping(secret):
-                message = f"a version from `{given[0].key}` has no lease: this is for {leased}"
+                message = f"a version from `{given[0].key}` has no lease: this is for {others}"
                 yield ("secrets", name, key), message
 
 

@@ -334,7 +334,7 @@ def test_lease_rules_are_for_sources_whose_credentials_the_bridge_makes(read: Re
     kv, lease = "kv: {mount: s, path: p, field: f}", "lease: {grace: 5s}"
     (problem,) = read.refused(secret(f"{kv}\n    {lease}"))
     assert "secrets.db.lease: a version from `kv` has no lease" in problem
-    assert "`database` and `static`" in problem
+    assert "this is for `database`, `static`, `leased`" in problem
     both = read.refused(secret(f"{kv}\n    database: {{mount: d, role: r}}\n    {lease}"))
     assert not any("secrets.db.lease" in problem for problem in both), both
 
