@@ -64,16 +64,17 @@ class Site:
         assert said.endswith("vault-bridge deploy\n")
         assert "vault write" not in said
         self.hurry()
-        self.manager.edit("bridge.yaml", "# rollout:", "rollout: {bake: 1s}\naudit: {}")
+        self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")
         self.sh(deploy)
         assert self.sh(rotate).endswith("second")
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
         assert status["credential"] == {"ends": None}
 
     def hurry(self):
-        """Shorten the stack's waits."""
+        """Shorten the stack's waits, but not the time that a bridge has for its start."""
         for old, new in (
             ("interval: 30s", "interval: 4s"),
+            ("start_period: 30s", "start_period: 300s"),
             ("monitor: 30s", "monitor: 2s"),
             ("monitor: 10s", "monitor: 2s"),
         ):

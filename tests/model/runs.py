@@ -50,7 +50,7 @@ def tuples(values: Sequence[Any], size: int) -> list[tuple[Any, ...]]:
 def script_of(model: type, seed: int, steps: int) -> Script:
     """Draw a run. It uses only some kinds of steps, so that these meet each other often."""
     chance = random.Random(seed)
-    members = (member for base in model.__mro__ for member in vars(base).items())
+    members = (member for base in model.__mro__[::-1] for member in vars(base).items())
     choices = {name: member.choices for name, member in members if hasattr(member, "choices")}
     kinds = sorted(choices.keys() - {"begin"})
     kinds = chance.sample(kinds, chance.randint(len(kinds) // 4, len(kinds)))

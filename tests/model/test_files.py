@@ -1,0 +1,135 @@
+"""The whole bridge in memory, with several files and ``on_unchanged: skip``.
+
+It is judged by the bytes and labels of the Docker secrets, not by the versions that it sees there.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import Content, FileFields, Format, Mapping
+from bridge.model.versions.labels import PREFIX, UNUSED
+from tests.model.machine import CANARY, Machine
+from tests.model.promises import frame, held_by, ids
+from tests.model.runs import EITHER, in_batches, run, run_batch, step
+from tests.model.test_model import Model
+from tests.support.fakes import LATE, POISON
+from tests.support.fakes.cluster import ended
+from tests.support.fakes.store import replicas_of, secrets_of
+
+FILES = {"a": {"u": "user", "p": "password"}, "b": {"p": "password"}}
+"""The files of ``db`` that each service has, by target."""
+
+
+def content(*files):
+    raw = tuple((file, Content(format=Format.RAW, field=file)) for file in files)
+    return Content(format=Format.FILES, files=raw)
+
+
+class Files(Machine):
+    """``db`` has two files, and ``key`` one; a new version may change any of their fields."""
+
+    trouble_ends = Model.trouble_ends
+
+    def __init__(self):
+        super().__init__()
+        self.fields = {"db": {"user": "first user"}, "key": {"user": "first user"}}
+
+    @step(**Machine.begin.choices, skips=[True, True, False])
+    def begin(self, skips, **arguments):
+        super().begin(**arguments)
+        db, key = self.desired.secrets
+        services = tuple(
+            Mapping(name, tuple(FileFields(target, file=file) for target, file in files.items()))
+            for name, files in FILES.items()
+        )
+        db = replace(db, content=content("user", "password"), services=services)
+        rollout = replace(self.desired.rollout, skips_unchanged=skips)
+        self.desired = replace(self.desired, secrets=(db, key), rollout=rollout)
+
+    def rotate(self, path, kind, field="password"):
+        self.values += 1
+        fields = self.fields[path]
+        fields[field] = f"{CANARY}-{self.values}." if kind == "good" else kind
+        self.vault.write(path, fields["password"], user=fields["user"])
+
+    @step(path=["db", "key"], kind=["good", "good", POISON, LATE], seconds=[0, 3, 12])
+    def the_other_field_is_patched(self, path, kind, seconds):
+        self.rotate(path, kind, "user")
+        self.time_passes(seconds)
+
+    @step(reverse=EITHER)
+    def configured_anew(self, reverse):
+        """The order of the files decides which one has the labels."""
+        db, key = self.desired.secrets
+        files = ("password", "user") if reverse else ("user", "password")
+        self.desired = replace(self.desired, secrets=(replace(db, content=content(*files)), key))
+
+    def label(self, secret_id, name):
+        return self.swarm.secret(secret_id)["Spec"]["Labels"][PREFIX + name]
+
+    def an_update_is_sent(self, service_id, before, after):
+        """I2 and I3."""
+        assert frame(before) == frame(after)
+        held = {(self.label(i, "secret"), self.label(i, "version")) for i in ids(after)}
+        assert len(held) == len(dict(held)), after
+        for ref in secrets_of(after["TaskTemplate"]):
+            if file := FILES.get(after["Name"], {}).get(ref["File"]["Name"]):
+                assert self.label(ref["SecretID"], "file") == file
+
+    def the_bridge_has_written(self):
+        """What was noted as unused in this cycle is in no spec and no task."""
+        used = frozenset().union(*(ids(raw["Spec"]) for raw in self.swarm.services()))
+        used = used.union(*(held_by(task) for task in self.swarm.tasks() if not ended(task)))
+        for action, *_ in self.plan.chains if self.alone else ():
+            if UNUSED in getattr(action, "put", ()):
+                files = self.former.swarm.mirror_by_id[action.secret_id].files.values()
+                assert used.isdisjoint(file.id for file in files), action
+
+    def has_current_values(self, name):
+        raw = self.swarm.service(self.ids[name])
+        refs = secrets_of(raw["Spec"]["TaskTemplate"])
+        has = {ref["File"]["Name"]: self.swarm.value(ref["SecretID"]) for ref in refs}
+        wanted = {target: self.fields["db"][file] for target, file in FILES.get(name, {}).items()}
+        wanted |= {} if name == "a" else {"key": self.fields["key"]["password"]}
+        return has == wanted and len(self.up_to_date(raw)) == replicas_of(raw)
+
+    def teardown(self):
+        self.trouble_ends()
+        self.seconds_pass(60, rest=8)
+        for path in ("db", "key"):
+            self.fields[path]["user"] = f"{CANARY}-last"
+            self.rotate(path, "good")
+        self.cycles_come_to_rest()
+        self.all_is_current()
+
+        def specs():
+            services = (self.swarm.service(self.ids[name]) for name in "bc")
+            return [ids(raw["Spec"]) for raw in services if replicas_of(raw)]
+
+        before = specs()
+        for path in ("db", "key", "db"):
+            self.rotate(path, "good", "user")
+            self.cycles_come_to_rest()
+        self.all_is_current()
+        assert (specs() == before) == (self.desired.rollout.skips_unchanged or not before)
+        self.idle_cycles_write_nothing(10)
+        assert not self.look().strays
+
+    def all_is_current(self):
+        assert all(map(self.has_current_values, self.ids)), self.plan
+        assert all(map(self.is_reported_synced, ("db", "key"))), self.plan
+        for condition in self.plan.conditions:
+            assert {service.version for service in condition.services} == {condition.vault_version}
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_few_random_examples(seed):
+    run(Files, seed, steps=30)
+
+
+@in_batches
+def test_many_random_examples(batch):
+    run_batch(Files, batch, examples=400, steps=40)
