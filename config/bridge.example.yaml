@@ -53,6 +53,7 @@ rollout:
   bake: 30s                 # how long every task must stay up on a new version before it counts as good
   timeout: 10m              # without any new good task for so long, the roll has failed
   on_failure: service
+  on_unchanged: roll        # or skip: no restart for a KV version that changes no file of a service
   on_drift: repair          # or hold: a service that somebody moved away stays there until the next version
   # canary: [shop_worker]   # these get a new version first; the others follow once it is good there
   # waves: [[shop_api], ["shop_*"]]   # then list by list; unlisted services come last

@@ -59,6 +59,8 @@ def _words(key: Key, kind: str, detail: Any) -> str:
     context = detail.get("ctx") or {}
     if kind == "extra_forbidden":
         known = keys_at(key[:-1])
+        if key[-1] in known:
+            return "this key is for another `method`: leave it out"
         close = nearest(str(key[-1]), known)
         if close:
             return f"unknown key; did you mean `{close}`?"

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from bridge.errors import ContentRefused, Exit
-from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret
+from bridge.model.content.payload import render
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Source
 
@@ -40,7 +41,9 @@ def closes_connections(statements: Iterable[str] | None) -> bool:
 def check_whole_login(source: Source, desired: Desired) -> Iterator[Finding]:
     """Report secrets with half a login, for a source whose user changes with each generation."""
     secrets = [secret for secret in desired.secrets if secret.source == source]
-    halves = {secret.name: field for secret in secrets if (field := _omitted(secret))}
+    halves = {s.name: field for s in secrets if (field := _omitted(s.content.by_file.values()))}
+    for secret in (secret for secret in secrets if secret.name not in halves):
+        yield from _check_mounts(source, secret)
     if not halves:
         return
     lacks = " and ".join(f"{name} lacks the {field}" for name, field in halves.items())
@@ -49,22 +52,34 @@ def check_whole_login(source: Source, desired: Desired) -> Iterator[Finding]:
         names = " and ".join(secret.name for secret in secrets)
         why = f"{names} each get a different database user from {source}"
     message = (
-        f"{lacks}, but {why}, so logins fail: put both into one secret, with `format: json` or one"
-        " template"
+        f"{lacks}, but {why}, so logins fail: put both into one secret, with `files`,"
+        " `format: json` or one template"
     )
     yield Finding(Level.ERROR, ", ".join(f"secrets.{name}" for name in halves), message, Exit.HELD)
 
 
-def _omitted(secret: DesiredSecret) -> str:
-    """Return a field that has no effect on the secret's content; empty if both have."""
-    template = secret.content.template
-    if template is None:
-        return ""
-    from bridge.model.content.template import fill  # noqa: PLC0415 - jinja2 is slow to import
+def _check_mounts(source: Source, secret: DesiredSecret) -> Iterator[Finding]:
+    """Report the services that get only some files of a whole login."""
+    contents = secret.content.by_file
+    for mapping in secret.services:
+        files = {entry.file for entry in mapping.files}
+        if files <= contents.keys() and (field := _omitted(contents[file] for file in files)):
+            message = (
+                f"none of its files has the {field}, but each rotation of {source} changes both"
+                " username and password, so logins fail: give it that file too"
+            )
+            where = f"secrets.{secret.name}.services.{mapping.service}"
+            yield Finding(Level.ERROR, where, message, Exit.HELD)
 
-    login = {"username": "u", "password": "p"}
+
+def _omitted(contents: Iterable[Content]) -> str:
+    """Return a field that has no effect on any of the contents; empty if both have."""
+    files, login = tuple(contents), {"username": "u", "password": "p"}
+
+    def rendered(fields: Mapping[str, str]) -> list[bytes]:
+        return [render(fields, content).reveal() for content in files]
+
     try:
-        content = fill(template, login)
-        return next((key for key in login if fill(template, {**login, key: "x"}) == content), "")
+        return next((key for key in login if rendered(login | {key: "x"}) == rendered(login)), "")
     except ContentRefused:
-        return ""  # reported when the configuration is loaded
+        return ""  # reported with the configuration

@@ -46,6 +46,15 @@ def test_username_and_password_in_two_secrets_are_an_error(lab, database, leased
     (error,) = _messages(lab, "error", 3)
     assert f"{lab.name('db')} lacks the username and {lab.name('user')} lacks the password" in error
 
+    lab.without("user")
+    lab.service("api", replicas=0)
+    files = {"user": {"field": "username"}, "password": {"field": "password"}}
+    lab.leased("db", {"api": {}}, role, files=files)
+    assert not _messages(lab, "error", 0)
+    lab.leased("db", {"api": {"file": "password"}}, role, files=files)
+    (error,) = _messages(lab, "error", 3)
+    assert "none of its files has the username" in error
+
 
 def test_a_static_pair_needs_its_username_and_closes_no_connection(lab, database, leased_database):
     leased_database(services=(), static=("a", "b"))

@@ -1,0 +1,63 @@
+"""The configuration of a secret with several files."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from bridge.config import load
+from bridge.errors import ConfigError
+
+KV = {"mount": "secret", "path": "db"}
+FILES = {"user": {"field": "user"}, "all": {"format": "json"}}
+
+
+def loaded(tmp_path, db, **others):
+    vault = {"address": "https://v", "auth": {"method": "token", "token_file": "t"}}
+    document = {"vault": vault | {"custody": {}}, "secrets": {"db": db, **others}}
+    (tmp_path / "c.yaml").write_text(yaml.safe_dump(document, sort_keys=False))
+    return load(str(tmp_path / "c.yaml"), {})
+
+
+@pytest.mark.parametrize(
+    ("more", "key", "words"),
+    [
+        ({"format": "json"}, "format", "move this there"),
+        ({"kv": KV | {"field": "f"}}, "kv.field", "move this there"),
+        ({"adopt_names": ["x"]}, "adopt_names", "not adopted"),
+        ({"files": {"a": {}}}, "files.a", "exactly one of"),
+        ({"files": {"a": {"field": "f", "template": "x"}}}, "files.a", "exactly one of"),
+        ({"files": {"a": {"template": "{{ x"}}}, "files.a.template", "line 1"),
+        ({"files": {"a": {"format": "json", "decode": "base64"}}}, "files.a.decode", "one `field`"),
+        ({"files": {"a" * 50: {"field": "f"}}}, "files." + "a" * 50, "52 characters"),
+        ({"files": {"a b": {"field": "f"}}}, "files.a b", "letters, digits"),
+        ({"files": {"KEY": {"field": "f"}}}, "files.KEY", "the secret `db_key`"),
+        ({"files": {f"f{n}": {"field": "f"} for n in range(33)}}, "files", "32 at most"),
+        ({"services": {"api": [{}, {"file": "user"}]}}, "services.api[1].target", "given twice"),
+    ],
+)
+def test_a_mistake_is_named_at_its_key(tmp_path, more, key, words):
+    with pytest.raises(ConfigError) as raised:
+        loaded(tmp_path, {"kv": KV, "files": FILES} | more, db_key={"kv": KV, "format": "json"})
+    (problem,) = raised.value.problems
+    assert problem.key == f"secrets.db.{key}"
+    assert words in problem.message
+
+
+def test_different_files_may_have_different_modes(tmp_path):
+    entries = [{"file": "user"}, {"file": "all", "mode": "0400"}]
+    assert not loaded(tmp_path, {"kv": KV, "files": FILES, "services": {"api": entries}}).warnings
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"files": FILES | {"user": {"field": "name"}}},
+        {"trailing_newline": "add"},
+        {"services": {"api": {"file": "all"}}},
+    ],
+)
+def test_a_plan_file_knows_of_changed_files(tmp_path, change):
+    secret = {"kv": KV, "files": FILES, "services": {"api": {"file": "user"}}}
+    digests = {loaded(tmp_path, each).desired.digest for each in (secret, secret | change)}
+    assert len(digests) == 2

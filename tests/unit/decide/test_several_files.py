@@ -1,0 +1,201 @@
+"""Several files and skipped services, while the configuration or the swarm change."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.decide.cycle import decide
+from bridge.decide.forecast import foresee
+from bridge.model.configuration.desired import (
+    Content,
+    Desired,
+    DesiredSecret,
+    FileFields,
+    Format,
+    Mapping,
+    Retain,
+    Rollout,
+)
+from bridge.model.content.payload import Concealed
+from bridge.model.reasons import Reason
+from bridge.model.swarm.service import Reference
+from bridge.operate.requests import Operator
+from bridge.sources.kv.source import KvPath
+from tests.model.bench import Bench
+from tests.support.fakes.store import secrets_of
+
+
+class Shop(Bench):
+    """The secret ``db`` and the service ``api``, on servers in memory."""
+
+    def __init__(self, *files, skips=False):
+        super().__init__()
+        self.skips, self.fields = skips, {"password": "p1", "user": "u1", "ca": "c1"}
+        self.service = self.swarm.deploy("api", 1, "rollback")
+        self.configure(*files)
+
+    def configure(self, *files, entries=(FileFields(),)):
+        raw = tuple((file, Content(format=Format.RAW, field=file)) for file in files)
+        content = Content(format=Format.FILES, files=raw)
+        secret = DesiredSecret(
+            name="db",
+            source=KvPath("", "kv", "db"),
+            content=content if files else Content(format=Format.RAW, field="password"),
+            services=(Mapping("api", entries),) if entries else (),
+        )
+        rollout = Rollout(bake=1.0, skips_unchanged=self.skips)
+        self.desired = Desired(
+            instance="default", secrets=(secret,), rollout=rollout, retain=Retain(2, 0.0)
+        )
+
+    def write(self, **fields):
+        self.fields |= fields
+        more = dict(self.fields)
+        self.vault.write("db", more.pop("password"), **more)
+        self.cycles_come_to_rest()
+
+    def ask(self, command, *arguments):
+        getattr(Operator(self.swarm, self.desired, clock=self.clock), command)("db", *arguments, "")
+        self.cycles_come_to_rest()
+
+    def remove(self, name):
+        self.swarm.remove_secret(self.look().secret_by_lower_name[name].id)
+
+    @property
+    def has(self):
+        references = secrets_of(self.swarm.service(self.service)["Spec"]["TaskTemplate"])
+        return {ref["File"]["Name"]: ref["SecretName"] for ref in references}
+
+    @property
+    def holds(self):
+        return {hold.reason: hold.message for hold in self.plan.holds}
+
+
+def test_a_plan_names_every_file():
+    shop = Shop("user", "password")
+    shop.vault.write("db", "p", user="u")
+    world, now = shop.look_at_all(), shop.clock()
+    plan = decide(shop.desired, world, shop.memory, now)
+    create, roll = foresee(shop.desired, world, plan, shop.memory, now).changes
+    assert create.docker_secret == "db_user_v1"
+    assert "with db_password_v1" in create.summary
+    assert roll.summary.startswith("add db_user_v1, db_password_v1")
+
+
+def test_a_file_that_left_the_configuration_leaves_listed_services_only():
+    shop = Shop("user", "ca")
+    shop.write()
+    shop.configure("user", entries=())
+    shop.write()
+    assert shop.has == {"db_user": "db_user_v1", "db_ca": "db_ca_v1"}
+    assert "does not have the file ca: list api" in shop.holds[Reason.CONTENT_CHANGED]
+    shop.configure("user")
+    shop.cycles_come_to_rest()
+    assert shop.has == {"db_user": "db_user_v2"}
+
+
+def test_a_rollback_to_a_version_without_a_file_waits_for_the_former_configuration():
+    shop = Shop()
+    shop.write()
+    shop.configure("user", "password")
+    shop.write()
+    shop.ask("rollback", None)
+    assert shop.has == {"db_user": "db_user_v2", "db_password": "db_password_v2"}
+    assert "configure the files of db as they were" in shop.holds[Reason.NO_WAY_BACK]
+    shop.configure()
+    shop.cycles_come_to_rest()
+    assert shop.has == {"db": "db_v1"}
+
+
+def test_a_failed_change_to_files_puts_the_one_file_back():
+    shop = Shop()
+    shop.write()
+    shop.swarm.edit(shop.service, lambda spec: spec["UpdateConfig"].update(FailureAction="pause"))
+    shop.configure("user", "password")
+    shop.write(user="poison")
+    assert shop.has == {"db": "db_v1"}
+
+
+def test_a_file_that_somebody_removed_holds_who_needs_it_until_resync():
+    shop = Shop("user", "ca")
+    shop.configure("user", "ca", entries=())
+    shop.write()
+    shop.remove("db_ca_v1")
+    shop.configure("user", "ca")
+    shop.cycles_come_to_rest()
+    assert shop.has == {}
+    assert "vault-bridge resync db" in shop.holds[Reason.CONTENT_CHANGED]
+    shop.ask("resync")
+    assert shop.has.keys() == {"db_user", "db_ca"}
+    assert not shop.holds
+
+
+def test_hand_made_files_are_replaced_under_their_targets():
+    shop = Shop("user", "password")
+    references = [
+        Reference(
+            secret_id=shop.swarm.create_secret(name, Concealed(b"old"), {}),
+            secret_name=name,
+            file_name=target,
+        ).write()
+        for name, target in (("db_user_v7", "u"), ("db_password", "p"))
+    ]
+    shop.swarm.remove_service(shop.service)
+    shop.service = shop.swarm.deploy("api", 1, "rollback", secrets=references)
+    shop.write()
+    assert shop.has == {"u": "db_user_v1", "p": "db_password_v1"}
+
+
+def test_the_name_of_any_file_may_be_taken():
+    shop = Shop("user", "password")
+    shop.swarm.create_secret("db_password_v1", Concealed(b"old"), {})
+    shop.write()
+    assert "db_password_v1 exists" in shop.holds[Reason.NOT_OWNED]
+    assert [secret.name for secret in shop.look().secrets] == ["db_password_v1"]
+    shop.write()
+    assert shop.has == {"db_user": "db_user_v2", "db_password": "db_password_v2"}
+
+
+@pytest.mark.parametrize(
+    ("files", "entry", "words"),
+    [
+        (("user", "ca"), FileFields("x"), "say with `file` which of user, ca"),
+        (("user", "ca"), FileFields(file="xyzzy"), "it has user, ca"),
+        ((), FileFields(file="user"), "it has no `files`"),
+    ],
+)
+def test_an_unclear_entry_holds_the_service(files, entry, words):
+    shop = Shop()
+    shop.configure(*files, entries=(entry,))
+    shop.write()
+    assert shop.has == {}
+    assert words in shop.holds[Reason.FIELD_MISSING]
+
+
+@pytest.mark.parametrize(("skips", "has"), [(False, "db_v4"), (True, "db_v1")])
+def test_an_unchanged_file_is_kept_only_with_skip(skips, has):
+    shop = Shop(skips=skips)
+    for number in range(4):
+        shop.write(user=f"u{number}")
+    (condition,) = shop.plan.conditions
+    assert (shop.has, condition.running_version, condition.unused) == ({"db": has}, 4, ())
+    shop.skips = not skips
+    shop.configure()
+    shop.cycles_come_to_rest()
+    assert shop.has == {"db": has}  # I5
+
+
+def test_an_added_file_is_not_skipped():
+    shop = Shop("user", skips=True)
+    shop.write()
+    shop.configure("user", "ca")
+    shop.write()
+    assert shop.has == {"db_user": "db_user_v2", "db_ca": "db_ca_v2"}
+
+
+def test_a_rollback_of_a_skipped_version_restarts_nothing():
+    shop = Shop(skips=True)
+    shop.write()
+    shop.write(user="u2")
+    shop.ask("rollback", None)
+    assert (shop.has, shop.plan.conditions[0].running_version) == ({"db": "db_v1"}, 1)
