@@ -46,13 +46,15 @@ def findings_of(
     options: Options, configuration: Configuration, *, values: bool = False
 ) -> list[Finding]:
     """Run all checks; each finding has its line in the configuration."""
+    from bridge.check import Finding, Level
     from bridge.check import check as check_all
     from bridge.cli.launched import stack_findings
     from bridge.config.include import read_whole
 
     found = check_all(configuration.desired, configuration.settings, time.time(), values=values)
     source = read_whole(options.config)
-    return [_placed(finding, source) for finding in (*found, *stack_findings(options.config))]
+    placed = [_placed(finding, source) for finding in (*found, *stack_findings(options.config))]
+    return placed + [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
 
 
 def _placed(finding: Finding, source: YamlSource) -> Finding:

@@ -148,7 +148,7 @@ def _difference(name: str, old: str, new: str) -> Iterator[str]:
 
 def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     """Print the findings of `check` and the plan; return the code with which the deploy stops."""
-    from bridge.check import Finding, Level
+    from bridge.check import Level
     from bridge.cli.check import findings_of
     from bridge.decide.forecast import foresee
     from bridge.report.setup.findings import print_findings
@@ -156,7 +156,6 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
 
     out, configuration = console(stderr=options.as_json), deployment.configuration
     findings = findings_of(options, configuration)
-    findings += (Finding(Level.WARNING, "configuration", each) for each in configuration.warnings)
     code = max(finding.code for finding in findings)
     if code in (Exit.DONE, Exit.HELD):  # another refused login would count towards a lockout
         desired = configuration.desired

@@ -122,6 +122,14 @@ def test_a_kv_version_1_mount_and_a_dead_token(lab: Lab) -> None:
     assert "does not know the bridge's token" in vault
 
 
+def test_warnings_about_the_file_are_findings(lab: Lab) -> None:
+    lab.secret("db", {})
+    lab.rotate("db")
+    lab.settings(include=["conf.d/*.yml"])
+    assert "no file matches this pattern" in _findings(lab)["configuration"][-1]
+    assert "no warnings" not in lab.cli("check")
+
+
 def test_what_keeps_services_from_rolling_well(lab: Lab) -> None:
     health = {"Test": ["CMD", "true"], "Interval": 1_000_000_000}
     stop_first = {"Order": "stop-first"}
