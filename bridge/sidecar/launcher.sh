@@ -34,7 +34,9 @@ options=''
 add() { options="$options$newline$*"; }
 pass() { for name; do add -e "$name"; done; }  # by name: no value gets into a command line
 variables() { awk -v like="$1" 'BEGIN { for (name in ENVIRON) if (name ~ like) print name }'; }
-variables_in() { grep -asoE -e '[$][{]?[A-Za-z_][A-Za-z0-9_]*' -- "$1" | tr -d '${'; }
+variables_in() {  # without its zeros, a file in UTF-16 matches too
+  [ ! -f "$1" ] || tr -d '\000' <"$1" | grep -aoE '[$][{]?[A-Za-z_][A-Za-z0-9_]*' | tr -d '${'
+}
 share() {  # shows a path of this machine in the container, unless it would hide the image's own
   path=$(realpath -s -- "$1" 2>/dev/null || readlink -f -- "$1") || return 0
   case $path in
@@ -81,7 +83,6 @@ for each in $(deployed '{{range .Mounts}}{{.Source}}:{{.Target}}{{println}}{{end
   esac
 done
 case $options in *:/var/lib/vault-bridge*) ;; *) share /var/lib/vault-bridge ;; esac
-if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
 
 network=host
 case $subcommand in
@@ -94,8 +95,19 @@ case $subcommand in
     for each in ${VAULT_CACERT:-} ${VAULT_CAPATH:-} ${VAULT_CLIENT_CERT:-} ${VAULT_CLIENT_KEY:-} \
       ${BAO_CACERT:-} "${HOME:-}/.vault-token"; do share "$each"; done ;;
   config | render)  # these substitute variables in the stack files that they are given
-    for word; do [ ! -f "$word" ] || pass $(variables_in "$word"); done ;;
+    for word; do
+      case $word in
+        - | /dev/stdin)  # it is read twice
+          input=$(mktemp)
+          cat >"$input"
+          pass $(variables_in "$input")
+          exec <"$input"
+          rm "$input" ;;
+        *) pass $(variables_in "$word") ;;
+      esac
+    done ;;
 esac
+if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
 
 replace=''
 container() {

@@ -60,8 +60,15 @@ class Expected:
             services=[f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services],
             config=_digest(deployment.content),
             image=deployment.image_id,
-            failed=[task["ID"] for task in tasks if task["Status"].get("Err")],
+            failed=[task["ID"] for task in tasks if _error_of(task)],
         )
+
+
+def _error_of(task: Json) -> str:
+    """Return why a task failed. Swarm stores no error for one that exits with 0 on SIGTERM."""
+    if task["Status"]["State"] == "complete":
+        return "a task exited with 0, as when it is stopped as unhealthy"
+    return str(task["Status"].get("Err", ""))
 
 
 def up_to_date(service: Json, tasks: Sequence[Json]) -> list[Json]:
@@ -88,9 +95,7 @@ def waiting_for(service: Json, tasks: Sequence[Json], earlier: Collection[str]) 
     """
     name = service["Spec"]["Name"]
     state = (service.get("UpdateStatus") or {}).get("State", "completed")
-    errors = [
-        t["Status"]["Err"] for t in tasks if t["Status"].get("Err") and t["ID"] not in earlier
-    ]
+    errors = [error for task in tasks if task["ID"] not in earlier and (error := _error_of(task))]
     cause = f" ({errors[-1]})" if errors else ""
     hint = f"see `docker service logs {name}`"
     if state in _STOPPED:

@@ -126,6 +126,15 @@ def test_only_new_failures_end_the_wait():
         waiting_for(service(), tasks, ())
 
 
+def test_a_bridge_that_was_stopped_as_unhealthy_is_named():
+    """It exits with 0 on SIGTERM, and Swarm then gives its task no error."""
+    stopped = [task("new") | {"ID": name, "Status": {"State": "complete"}} for name in "abc"]
+    assert "unhealthy" not in waiting_for(service(), stopped, "abc")
+    for update in (None, "rollback_completed"):
+        with pytest.raises(DeployFailed, match="unhealthy"):
+            waiting_for(service(update), stopped, ())
+
+
 @pytest.fixture
 def launch(tmp_path):
     """Run a launcher in a folder with an awkward name; return the arguments of `docker run`."""
@@ -134,13 +143,14 @@ def launch(tmp_path):
     launcher = Launcher(folder / "bridge.yaml", folder / "bridge.yml", "bridge", "image")
     launcher.file.write_text(launcher.text())
     docker = tmp_path / "docker"
-    docker.write_text('#!/bin/sh\n[ "$1" != run ] || printf "%s\\0" "$@"\n')
+    docker.write_text('#!/bin/sh\n[ "$1" != run ] || { printf "%s\\0" "$@"; cat >"$0.stdin"; }\n')
     docker.chmod(0o755)
 
-    def run(*words):
+    def run(*words, stdin=b""):
         environ = {"PATH": f"{tmp_path}:{os.defpath}", "DOCKER_HOST": f"unix://{docker}"}
         environ["VAULT_TOKEN"] = "canary"
-        printed = subprocess.check_output(["sh", launcher.file, *words], cwd="/etc", env=environ)
+        command = ["sh", launcher.file, *words]
+        printed = subprocess.check_output(command, cwd="/etc", env=environ, input=stdin)
         assert b"canary" not in printed
         found = printed.decode().split("\0")[:-1]
         assert f"{folder}:{folder}" in found
@@ -160,3 +170,13 @@ def test_the_launcher_shares_only_what_a_command_needs(launch, tmp_path):
     assert "VAULT_TOKEN" in launch("--log-level", "info", "wait", "secret/db")
     assert not {"VAULT_TOKEN", "-i"} & set(launch("status", "wait"))
     assert "-i" in launch("sync", "--plan", "-")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_the_launcher_passes_the_variables_of_any_stack_file(launch, tmp_path, encoding):
+    """Without its variable, the default would silently name another secret."""
+    stack = "secrets: {pw: {external: true, name: '${PW_NAME:-pw_v3}'}}".encode(encoding)
+    (tmp_path / "stack.yml").write_bytes(stack)
+    assert "PW_NAME" in launch("config", "convert", tmp_path / "stack.yml")
+    assert "PW_NAME" in launch("render", "-", stdin=stack)
+    assert (tmp_path / "docker.stdin").read_bytes() == stack
