@@ -28,7 +28,7 @@ def store(
     for file, name in part_names(action.secret, files, action.docker_name).items():
         made = swarm.create_secret(name, data[file], part_labels(labels, file), driver)
         parts[file] = StoredFile(made, name)
-    labels = {**labels, **first_labels(files[0], parts)}
+    labels = first_labels(labels, files[0], parts)
     swarm.create_secret(action.docker_name, data[files[0]], labels, driver)
 
 

@@ -155,7 +155,7 @@ def _with_parts(
         replace(first, id=part.id, name=part.name, labels=part_labels(first.labels, file))
         for file, part in parts.items()
     ]
-    found.append(replace(first, labels={**first.labels, **first_labels(files[0], parts)}))
+    found.append(replace(first, labels=first_labels(first.labels, files[0], parts)))
     return {secret.id: secret for secret in found}
 
 

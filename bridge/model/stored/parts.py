@@ -11,7 +11,7 @@ import json
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from bridge.model.versions.labels import FILE, INSTANCE, LAYOUT, PARTS, PREFIX
+from bridge.model.versions.labels import FILE, FILES_OF, INSTANCE, LAYOUT, PARTS, PREFIX, SOURCE
 from bridge.model.versions.names import name_of_file
 
 SECRET = f"{PREFIX}secret"
@@ -39,9 +39,17 @@ def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
     return {**{key: labels[key] for key in _SHARED}, FILE: file, **_LAYOUT}
 
 
-def first_labels(file: str, parts: Mapping[str, StoredFile]) -> dict[str, str]:
-    """Return the labels that the first file gets besides those of the version."""
-    return {FILE: file, PARTS: json.dumps(parts), **_LAYOUT} if file else {}
+def first_labels(
+    labels: Mapping[str, str], file: str, parts: Mapping[str, StoredFile]
+) -> dict[str, str]:
+    """Return the labels of the first file, given the version's.
+
+    Its source has another key, so that a bridge which knows no layouts takes it for no version.
+    """
+    if not file:
+        return dict(labels)
+    kept = {FILES_OF if key == SOURCE else key: value for key, value in labels.items()}
+    return kept | {FILE: file, PARTS: json.dumps(parts), **_LAYOUT}
 
 
 def is_part(labels: Mapping[str, str]) -> bool:

@@ -33,6 +33,8 @@ SAME = f"{PREFIX}same"
 UNCHANGED = f"{PREFIX}unchanged"
 FILE = f"{PREFIX}file"
 PARTS = f"{PREFIX}parts"
+SOURCE = f"{PREFIX}source"
+FILES_OF = f"{PREFIX}files_of"
 ASKED = f"{PREFIX}asked"
 REQUESTED = f"{PREFIX}requested"
 FAILED = f"{PREFIX}failed"
@@ -111,7 +113,7 @@ def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
         INSTANCE: instance,
         f"{PREFIX}secret": name,
         f"{PREFIX}version": str(identity.version),
-        f"{PREFIX}source": source_label(identity.source),
+        SOURCE: source_label(identity.source),
         f"{PREFIX}created": identity.created,
         f"{PREFIX}path_created": identity.path_created,
         LAYOUT: str(identity.source.layout),
@@ -131,7 +133,7 @@ def origin_of(labels: Mapping[str, str]) -> Origin | None:
     """Return what ``labels_of`` wrote; None where a label is missing or damaged."""
     try:
         identity = Identity(
-            read_source(labels[f"{PREFIX}source"]),
+            read_source(labels.get(SOURCE) or labels[FILES_OF]),
             labels[f"{PREFIX}path_created"],
             int(labels[f"{PREFIX}version"]),
             labels[f"{PREFIX}created"],
