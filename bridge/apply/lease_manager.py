@@ -34,7 +34,7 @@ from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
 from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
-from bridge.model.versions.source import ONE_LIFE, Identity, Source
+from bridge.model.versions.source import ONE_LIFE, Ending, Identity, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -69,8 +69,17 @@ def _failed_before_use(action: MintGeneration, made: NewCredential) -> str:
 
 
 def _handles(generations: Iterable[Leased | None]) -> frozenset[str]:
-    """Return the lease ids and accessors of generations."""
-    return frozenset(h for each in generations if each for h in (each.lease, each.accessor) if h)
+    """Return the lease ids, accessors and serial numbers of generations."""
+    return frozenset(
+        h for each in generations if each for h in (each.lease, each.accessor, each.serial) if h
+    )
+
+
+def _is_kept(action: TendGeneration, leased: Leased, view: SwarmView) -> str:
+    """Return why a credential must not be ended after all (I4); empty if it may."""
+    if not leased.retiring:
+        return _NOT_MARKED
+    return _USED if not action.even_used and view.is_used(action.secret_id, action.absent) else ""
 
 
 class LeaseManager:
@@ -139,7 +148,7 @@ class LeaseManager:
         if held & _handles([Leased.read(made.labels)]):
             raise VaultRefused(
                 Reason.VAULT_REFUSED,
-                f"the new credential of {action.source} has the lease or the custody token of an"
+                f"the new credential of {action.source} has the lease, token or serial of an"
                 " existing generation, so nothing was rotated",
                 hint="a cache before Vault repeats its answers: turn it off, or bypass it",
             )
@@ -254,6 +263,8 @@ class LeaseManager:
                 return self._retirement(action, view)
             case Tend.ROTATE:
                 return self._rotation(action, origin, leased, view)
+            case Tend.REVOKE_CERTIFICATE:
+                return self._revocation(action, origin, leased, view)
             case _ if not self._is_ours(origin, leased):
                 return _NOT_OURS
             case _ if view.is_shared(action.secret_id):
@@ -275,10 +286,8 @@ class LeaseManager:
     def _end_of_lease(
         self, action: TendGeneration, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        if not leased.retiring:
-            return _NOT_MARKED
-        if not action.even_used and view.is_used(action.secret_id, action.absent):
-            return _USED
+        if why := _is_kept(action, leased, view):
+            return why
         if action.step == Tend.SHORTEN:
             return partial(self._vault.leases.shorten, leased.lease, action.grace)
         return partial(self._vault.leases.revoke, leased.lease)
@@ -293,12 +302,24 @@ class LeaseManager:
             return _NOT_OURS
         return partial(leases.revoke_token, leased.accessor)
 
+    def _revocation(
+        self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
+    ) -> _Write | str:
+        """Revoke a certificate, if nothing uses it any more."""
+        source = origin.identity.source
+        if source.ending != Ending.EXPIRY or not leased.serial:
+            return _NOT_OURS
+        if view.is_shared(action.secret_id):
+            return "another version holds the same certificate"
+        revoke = partial(kind_of(source).revoke, self._vault, source, leased)
+        return _is_kept(action, leased, view) or revoke
+
     def _rotation(
         self, action: TendGeneration, origin: Origin, leased: Leased, view: SwarmView
     ) -> _Write | str:
         """Rotate the role of a credential without a lease, if nothing uses it any more."""
         source, made = origin.identity.source, origin.identity.created
-        if source.has_lease or not source.holds_role(leased.role):
+        if source.ending != Ending.ROTATION or not source.holds_role(leased.role):
             return _NOT_OURS
         if not leased.retiring:
             return _NOT_MARKED

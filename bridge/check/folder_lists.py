@@ -16,7 +16,7 @@ from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList, Unreadable
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS
 from bridge.observe.vault.pace import Load, pace_of
@@ -64,7 +64,8 @@ def check_polling(
             sources |= {tree.place.below(path): None for path in listed.paths if tree.has(path)}
     in_trees = len(sources) - len(desired.sources)
     leases = sum(
-        bool(s.content.lease or (s.leased and s.source.has_lease)) for s in desired.secrets
+        bool(s.content.lease or (s.leased and s.source.ending != Ending.ROTATION))
+        for s in desired.secrets
     )
     load = Load.of(looked.at(view.as_of), lists=lists, lookups=REQUESTS * leases)
     load = replace(load, units=load.units + in_trees)

@@ -32,20 +32,20 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.leased import GenerationView, lease_labels
+from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.parts import StoredFile, first_labels, part_labels, part_names
 from bridge.model.stored.requests import WISH, read_wishes
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import timestamp
+from bridge.model.text.times import moment, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
 from bridge.model.versions.labels import labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.source import ONE_LIFE, Ending, Identity
 
 _LONG = 10.0 * 365 * 86400
 """Seconds for which a credential that is foreseen lives: its end is not what is asked about."""
 
-_ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.ROTATE))
+_ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.ROTATE, Tend.REVOKE_CERTIFICATE))
 
 _Place = tuple[str, str]
 """Names of a secret and of a service."""
@@ -184,6 +184,8 @@ def _labels(instance: str, action: MintGeneration, made: str) -> dict[str, str]:
     held = lease_labels("", "", action.role)
     if source.has_lease:
         held = lease_labels(f"{source.lease_prefix}planned", "planned", source.role_name)
+    elif source.ending == Ending.EXPIRY:
+        held = certificate_labels(source.role_name, "planned", moment(made) + _LONG, "")
     ours = {key: value for key, value in held.items() if value}
     return {**labels_of(instance, action.secret, identity), **ours, **action.labels}
 
@@ -192,7 +194,7 @@ def _with_life(
     vault: VaultView, action: MintGeneration, made: DockerSecret, now: float
 ) -> VaultView:
     """Return what Vault would answer about a generation: that it lives."""
-    if action.source.has_lease:
+    if action.source.ending != Ending.ROTATION:
         life = Life(started=now, ends=now + _LONG, granted=_LONG, renewed=False)
         custody = replace(life, renewed=True, period=_LONG)
         seen = {**vault.generations, made.id: GenerationView(now, life, custody)}

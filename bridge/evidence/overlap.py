@@ -19,7 +19,7 @@ from bridge.model.reporting.events import Event
 from bridge.model.versions.overlap import Step, Window, windows
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
-_ENDS = frozenset((Event.CREDENTIAL_ENDED, Event.LEASE_REVOKED))
+_ENDS = frozenset((Event.CREDENTIAL_ENDED, Event.LEASE_REVOKED, Event.CERTIFICATE_REVOKED))
 _LEFT = frozenset((Event.UNUSED, Event.PRUNED))
 
 

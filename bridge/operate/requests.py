@@ -214,16 +214,7 @@ class Operator:
         view = self._look()
         own = self._known(view, name)
         secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
-        if secret and secret.content.lease:
-            raise WishRefused(
-                f"the bridge does not make the credentials of {name}",
-                hint=f"run the pipeline that writes them to {secret.source}",
-            )
-        if secret is None or not secret.leased:
-            raise WishRefused(
-                f"{name} is not a leased credential",
-                hint="write a new version to its path in Vault: that is its rotation",
-            )
+        _must_rotate(name, secret, revoke=at_once or first)
         pause = pause_of(view.pauses, name)
         if first and pause:
             paused = encode.line(pause.text)
@@ -416,3 +407,20 @@ def _former(
         message = f"there is no earlier version of {name} that can be used"
         raise WishRefused(message, hint=instead_of_former(name, own))
     return found
+
+
+def _must_rotate(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:
+    """Raise ``WishRefused`` unless the bridge makes its credentials, and can revoke if asked."""
+    if secret and secret.content.lease:
+        raise WishRefused(
+            f"the bridge does not make the credentials of {name}",
+            hint=f"run the pipeline that writes them to {secret.source}",
+        )
+    if secret is None or not secret.leased:
+        raise WishRefused(
+            f"{name} is not a leased credential",
+            hint="write a new version to its path in Vault: that is its rotation",
+        )
+    if revoke and not secret.source.revokes:
+        hint = "set `revoke: true` for it and update the policy, or rotate without this option"
+        raise WishRefused(f"nothing of {name} is revoked", hint=hint)

@@ -19,18 +19,19 @@ Besides the abstract methods, a kind implements those of its sort:
    which commands without access to Vault use. The kind: ``look``, which returns the versions of a
    path (``KvDocument``), and ``read_version``.
 2. *Leased*, with leases. The source: ``leased``, ``role_name``, ``lease_prefix``. The kind:
-   ``look``, which returns the lease durations of a role (``RoleDocument``), ``prepare``, which uses
-   ``Vault.leases.issue`` to create the credential and its custody, and ``custody_rules``, by which
-   ``policy`` and ``check`` know that there are leases.
-3. *Leased*, without leases. The source: ``leased``, ``has_lease``, ``holds_role``, ``state_of``,
+   ``look``, which returns the lease durations of a role (``RoleDocument``). ``LeasingKind`` has the
+   rest: ``prepare``, and ``custody_rules``, by which ``policy`` and ``check`` know of leases.
+3. *Leased*, until a rotation. The source: ``leased``, ``has_lease``, ``holds_role``, ``state_of``,
    ``next_role``, ``inferred``. The kind: ``look``, which returns when roles were last rotated
    (``StaticDocument``), ``prepare``, and ``rotation``.
+4. *Leased*, until its expiry. The source: ``leased``, ``has_lease``, ``ending``, ``revokes``,
+   ``role_name``, ``state_of``. The kind: ``look``, which returns who signs (``IssuerDocument``),
+   ``prepare``, which gives ``certificate_labels``, ``is_revoked`` and ``revoke``.
 
 If the engine can return many documents with one request, a kind may also implement ``folder``,
 ``look_together`` and ``folder_rules``.
 
-Credentials with their own end or id are not supported, such as a certificate with its ``NotAfter``
-and serial number: of a generation's labels, only those of ``Leased`` are read back.
+Of a generation's labels, only those of ``Leased`` are read back.
 """
 
 from __future__ import annotations
@@ -234,6 +235,14 @@ class Kind(ABC, Generic[S, M]):
         self, vault: Vault, source: S, leased: Leased, created: str, in_use: InUse
     ) -> Callable[[], object] | str:
         """Return the write that ends a credential without a lease, or why it must not happen."""
+        raise NotImplementedError
+
+    def is_revoked(self, vault: Vault, source: S, leased: Leased) -> bool:
+        """Return whether Vault has revoked a credential that ends by its expiry."""
+        raise NotImplementedError
+
+    def revoke(self, vault: Vault, source: S, leased: Leased) -> None:
+        """Revoke such a credential with one write, before which the leader's lease was renewed."""
         raise NotImplementedError
 
     # --- rights and checks ------------------------------------------------------------------------

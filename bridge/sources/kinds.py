@@ -8,9 +8,10 @@ from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
 from bridge.sources.kv.tree import KvTree
 from bridge.sources.leased.kind import AnyEngine
+from bridge.sources.pki.kind import Pki
 from bridge.sources.static.kind import Static
 
-KINDS: tuple[AnyKind, ...] = (Kv(), Database(), Static(), AnyEngine())
+KINDS: tuple[AnyKind, ...] = (Kv(), Database(), Static(), AnyEngine(), Pki())
 TREES: tuple[AnyKind, ...] = (KvTree(),)
 """The kinds of trees, in which each path is a source of one of the kinds above."""
 

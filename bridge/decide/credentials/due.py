@@ -18,6 +18,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.source import Ending
 
 A_WHILE = 60.0
 """Seconds that making a credential and mirroring it does not take."""
@@ -59,7 +60,7 @@ def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
 
     1. Before the hard end of the one in use, by ``rotate_before``, if the next one lasts longer.
     2. By its age, by ``rotate_every``.
-    3. At once where a newer version of ``rotate_on`` asks for it.
+    3. At once where a newer version of ``rotate_on`` asks for it, or its source calls it outdated.
     4. After an operator's rollback by none of these: only the end of what is in use overrides it.
     """
     rules = target.secret.lease
@@ -71,13 +72,15 @@ def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
     reasons: list[tuple[float, str]] = []
     forced_at, its_end = None, ""
     standby = standby_of(newest, known)
-    if newest.hard_end is not None and not (standby and standby.futile):
+    if newest.hard_end is not None and not (newest.final or (standby and standby.futile)):
         left = rules.rotate_before * (newest.hard_end - started)
         its_end = f"it expires at {timestamp(newest.hard_end)}"
         reasons.append((newest.hard_end - left, its_end))
         forced_at = forced_from(newest, known.rollout.timeout)
     if rules.rotate_every is not None:
         reasons.append((started + rules.rotate_every, f"it was made at {timestamp(started)}"))
+    if newest.outdated:
+        reasons.append((known.now, newest.outdated))
     asked = asked_in_vault(target, newest.mirror, known.vault)
     if asked:
         reasons.append((known.now, f"version {asked.version} of {asked.path} asks for it"))
@@ -99,7 +102,8 @@ def asked_in_vault(target: Target, newest: SecretVersion, vault: VaultView) -> R
     if not isinstance(document, KvDocument) or document.current not in document.versions:
         return None
     version = document.versions[document.current]
-    if instant(version.created) / 1e9 <= _asked_since(newest):
+    answered = newest.requested is not None and newest.requested.created == version.created
+    if answered or instant(version.created) / 1e9 <= _asked_since(newest):
         return None
     return Request(str(on), document.current, version.created, version.created_by)
 
@@ -110,8 +114,8 @@ def _asked_since(mirror: SecretVersion) -> float:
     A password that was there before it was mirrored may be much older than that.
     """
     created = instant(mirror.identity.created) / 1e9
-    if mirror.identity.source.has_lease:
-        return created  # a lease is made when it is mirrored; the engine's clock may be another
+    if mirror.identity.source.ending != Ending.ROTATION:
+        return created  # it is issued when it is mirrored; the engine's clock may be another
     return mirror.created if mirror.created - created > A_WHILE else created
 
 
@@ -134,7 +138,8 @@ def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Context)
     """
     swarm, newest = known.swarm, usable[0].mirror
     former = [g.mirror for g in usable[1:]]
-    if newest.identity.source.has_lease:  # 4
+    has_third = newest.identity.source.ending != Ending.ROTATION
+    if has_third:  # 4
         former = [mirror for mirror in former if not _only_jobs_have(mirror, swarm)]
     if not newest.good:  # 1
         if is_stuck(newest, former, swarm, known.now):
@@ -143,6 +148,6 @@ def _is_on_its_way(usable: Sequence[Generation], target: Target, known: Context)
         return bool(former) or (proving and not _only_jobs_have(newest, swarm))
     if newest.quarantined:  # 2
         return False
-    if newest.identity.source.has_lease:  # 3
+    if has_third:  # 3
         former = [mirror for mirror in former if not swarm.is_lost(mirror.id)]
     return bool(former)

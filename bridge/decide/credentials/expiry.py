@@ -68,6 +68,7 @@ def _alarm(
 ) -> Decision:
     mirror, standby = found.mirror, standby_of(found, known)
     cause = causes.get((mirror.secret, service)) or causes.get((mirror.secret, ""))
+    cause = found.final or cause
     if standby and standby.collides:
         cause = f"Vault rotates {standby.role} at the same time: give both a long `rotation_period`"
     forced = forced_from(found, known.rollout.timeout)

@@ -210,7 +210,7 @@ def _urgent(found: Sequence[Generation], known: Context) -> dict[str, str]:
     return urgent
 
 
-_ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.RELEASE, Tend.ROTATE))
+_ENDS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.RELEASE, Tend.ROTATE, Tend.REVOKE_CERTIFICATE))
 
 
 def _refused_ends(decision: Decision, known: Context) -> list[Hold]:

@@ -19,6 +19,7 @@ from bridge.decide.credentials.revoke import (
     ended,
     may_end,
     retire,
+    revokes,
     rules_of,
 )
 from bridge.decide.credentials.stage import Generation, Stage, renew_lease
@@ -30,6 +31,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
+from bridge.model.versions.source import Ending
 
 RENEW_AT = 2 / 3
 """Part of what was granted that is left when it is renewed, and more by the jitter.
@@ -41,6 +43,8 @@ JITTER = 0.1
 
 NEVER_MORE_OFTEN = 1.0
 """Seconds between two renewals of one lease at least, however little Vault grants."""
+
+_NOUNS = {Ending.LEASE: "lease", Ending.ROTATION: "password", Ending.EXPIRY: "certificate"}
 
 Kept = tuple[Decision, tuple[LeaseCondition, ...]]
 """What is done about the generations of one secret, and how each stands, oldest first."""
@@ -97,7 +101,9 @@ def _need(
             return Need("its custody is made permanent", decision=decision)
         case Stage.RETIRING:
             absent = absent_users(mirror, target, known)
-            return end_of(found, absent, rules, known, frozen=frozen)
+            return end_of(
+                found, absent, rules, known, frozen=frozen, revoke=revokes(mirror, target)
+            )
         case Stage.VANISHED:
             return clear_up(found, known.now, ends=ends)
         case Stage.ALIVE:
@@ -119,7 +125,8 @@ def _condition(found: Generation, need: Need) -> LeaseCondition:
         because=need.why,
         role=leased.role if leased else "",
         user=leased.user if leased else "",
-        static=not found.mirror.identity.source.has_lease,
+        static=found.mirror.identity.source.ending == Ending.ROTATION,
+        serial=leased.serial if leased else "",
     )
 
 
@@ -137,10 +144,9 @@ def _keep(found: Generation, due: Due | None, known: Context, *, newest: bool, m
     decision = _keep_custody(found, now) + renewals
     if found.ready_at:
         decision += Decision(wake=(found.ready_at,))
-    static = not found.mirror.identity.source.has_lease
+    ending = found.mirror.identity.source.ending
     if not newest:
-        what = "password" if static else "lease"
-        return Need(f"its {what} is kept until no task uses it", decision=decision)
+        return Need(f"its {_NOUNS[ending]} is kept until no task uses it", decision=decision)
     if due:
         moments = (due.at, due.forced_at)
         decision += Decision(wake=tuple(at for at in moments if at and at > now))
@@ -148,7 +154,7 @@ def _keep(found: Generation, due: Due | None, known: Context, *, newest: bool, m
             return Need("a new generation is made", why=made, decision=decision)
         if due.at is not None and not due.open:
             return replace(_next_one(found, due, due.at, known), why=due.why, decision=decision)
-    if static:
+    if ending == Ending.ROTATION:
         return Need("nothing, its password stays valid", decision=decision)
     if found.lease and not found.lease.renewable:
         return Need("its credential expires", found.lease.ends, decision=decision)

@@ -26,6 +26,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import ENDED
+from bridge.model.versions.source import Ending
 
 SLACK = 2.0
 """Seconds by which a lease may outlast its grace before it counts as not shortened."""
@@ -46,6 +47,11 @@ GOES_ON = "its credential goes on in another one"
 
 _ENDABLE = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN))
 _GOES = "its Docker secret is removed"
+_OVER = {
+    Ending.LEASE: "its lease and its custody token are gone",
+    Ending.ROTATION: "its static role was rotated",
+    Ending.EXPIRY: "its certificate is revoked or has expired",
+}
 
 
 # --- May it end? ----------------------------------------------------------------------------------
@@ -170,6 +176,13 @@ def rules_of(target: Target | None) -> LeaseRules:
     return target.secret.lease if target else LeaseRules()
 
 
+def revokes(mirror: SecretVersion, target: Target | None) -> bool:
+    """Return whether the bridge ends a credential: as is configured now, or else as it was."""
+    own = mirror.identity.source
+    configured = target.secret.source if target else own
+    return (configured if configured.ending == own.ending else own).revokes
+
+
 # --- Its end --------------------------------------------------------------------------------------
 
 
@@ -223,15 +236,23 @@ def end_of(
     known: Context,
     *,
     frozen: bool,
+    revoke: bool = True,
 ) -> Need:
-    """Return what brings a generation to its end that is marked for it."""
+    """Return what brings a generation to its end that is marked for it.
+
+    Args:
+        revoke: Whether the bridge ends it; if not, it is only watched until it expires.
+    """
     mirror, lease = found.mirror, found.lease
     if found.unknown:
         return Need("it is looked up again")
     if lease is None:
         return clear_up(found, known.now, ends=not frozen)
+    if not revoke:
+        why = "nothing uses it, and `revoke` is not set"
+        return Need("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not mirror.identity.source.has_lease:
-        return _rotated(mirror, absent, rules, known, frozen=frozen)
+        return _after_grace(mirror, absent, rules, known, frozen=frozen)
     why = _wanted_first(mirror, known.swarm) or "it is marked for revocation"
     if _is_stuck(lease, known.now):
         return _stuck(mirror, lease, known.now)
@@ -250,7 +271,7 @@ def end_of(
     return Need("its credential expires", lease.ends, decision=decision)
 
 
-def _rotated(
+def _after_grace(
     mirror: SecretVersion,
     absent: frozenset[str],
     rules: LeaseRules,
@@ -258,18 +279,22 @@ def _rotated(
     *,
     frozen: bool,
 ) -> Need:
-    """Return the rotation of a role whose password nothing uses any more, after its grace."""
+    """Return the write that ends a credential without a lease, once its grace is over."""
     leased, now = mirror.leased, known.now
     assert leased  # noqa: S101 - it is marked for its end
     if leased.at_once != END_FIRST and known.swarm.is_shared(mirror.id):
         return _goes_on(mirror, now)  # a secret that was renamed took it over in the meantime
     at = _grace_ends(mirror, rules, known)
     first = leased.at_once == END_FIRST
-    why = _wanted_first(mirror, known.swarm) or "nothing uses its password any more"
-    rotate = tending(mirror, Tend.ROTATE, Reason.RETIRING, why, absent=absent, even_used=first)
+    step, following, why = Tend.REVOKE_CERTIFICATE, "its certificate is revoked", _UNUSED
+    if mirror.identity.source.ending == Ending.ROTATION:
+        step, following = Tend.ROTATE, f"the static role {leased.role} is rotated"
+        why = "nothing uses its password any more"
+    why = _wanted_first(mirror, known.swarm) or why
+    end = tending(mirror, step, Reason.RETIRING, why, absent=absent, even_used=first)
     due = now >= at and not frozen
-    decision = Decision(chains=one_by_one(rotate if due else None), wake=(at,), ending=True)
-    return Need(f"the static role {leased.role} is rotated", max(at, now), decision=decision)
+    decision = Decision(chains=one_by_one(end if due else None), wake=(at,), ending=True)
+    return Need(following, max(at, now), decision=decision)
 
 
 def _wanted_first(mirror: SecretVersion, swarm: SwarmView) -> str:
@@ -315,14 +340,8 @@ def clear_up(found: Generation, now: float, *, ends: bool) -> Need:
     if found.lease_gone and found.custody and not foreign:
         action = tending(mirror, Tend.RELEASE, Reason.RETIRING, "its lease is gone")
     elif found.lease_gone and (found.custody_gone or foreign):
-        action = ended(mirror, now, _over(mirror))
+        action = ended(mirror, now, _OVER[mirror.identity.source.ending])
     return Need(_GOES, decision=Decision(chains=one_by_one(action), ending=True))
-
-
-def _over(mirror: SecretVersion) -> str:
-    if mirror.identity.source.has_lease:
-        return "its lease and its custody token are gone"
-    return "its static role was rotated"
 
 
 def ended(mirror: SecretVersion, now: float, why: str) -> Annotate:

@@ -12,7 +12,15 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
-from bridge.model.versions.documents import Document, Life, RoleDocument, Unknown, Unreadable
+from bridge.model.versions.documents import (
+    CredentialState,
+    Document,
+    Life,
+    RoleDocument,
+    Unknown,
+    Unreadable,
+)
+from bridge.model.versions.source import Ending
 
 CAPPED = 0.9
 """Part of what a role gives; a renewal that gave less has met the lease's longest life."""
@@ -43,6 +51,7 @@ class Generation:
         unknown: Why it could not be looked at.
         trouble: Why Vault does not renew its lease; empty where it does.
         ready_at: When its credential begins to work; None once it does.
+        outdated, final: As in ``CredentialState``.
     """
 
     mirror: SecretVersion
@@ -56,6 +65,8 @@ class Generation:
     unknown: Unknown | None = None
     trouble: str = ""
     ready_at: float | None = None
+    outdated: str = ""
+    final: str = ""
 
     @property
     def live(self) -> bool:
@@ -102,7 +113,7 @@ def generation_of(mirror: SecretVersion, known: Context) -> Generation:
 
 def _looked_up(mirror: SecretVersion, view: GenerationView | None) -> Generation:
     """Return a generation with what the latest look found of its lease and its custody."""
-    not_yet = Unknown(Reason.LOOKING_AGAIN, "its lease has yet to be looked up")
+    not_yet = Unknown(Reason.LOOKING_AGAIN, "it has yet to be looked up")
     fates = (view.lease, view.custody) if view else (not_yet, not_yet)
     lease, custody = (fate if isinstance(fate, Life) else None for fate in fates)
     lease_gone, custody_gone = (isinstance(fate, Gone) for fate in fates)
@@ -154,11 +165,7 @@ def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Gen
 
     One look proves its end.
     """
-    source, memory = mirror.identity.source, known.memory
-    document = known.vault.paths.get(source)
-    started = memory.since(mirror.id, instant(mirror.identity.created) / 1e9, known.now)
-    looked = known.vault.asked_at(source) > memory.met_at(mirror.id, known.now)
-    state = source.state_of(mirror, document, started, looked=looked)
+    state = _state_of(mirror, known)
     found = Generation(
         mirror=mirror,
         stage=Stage.ALIVE,
@@ -167,12 +174,33 @@ def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Gen
         custody_gone=state.over,
         hard_end=state.hard_end,
         unknown=state.unknown,
+        outdated=state.outdated,
+        final=state.final,
     )
     if leased.retiring:
         return replace(found, stage=Stage.RETIRING)
     if state.unknown:
         return replace(found, stage=Stage.UNKNOWN)
     return replace(found, stage=Stage.VANISHED) if state.over else found
+
+
+def _state_of(mirror: SecretVersion, known: Context) -> CredentialState:
+    """Return what its source says; of what expires, also what the clock and its lookup say.
+
+    Its expiry is known even while Vault is down.
+    """
+    source, memory, now = mirror.identity.source, known.memory, known.now
+    document, asked = known.vault.paths.get(source), known.vault.asked_at(source)
+    started = memory.since(mirror.id, instant(mirror.identity.created) / 1e9, now)
+    if source.ending == Ending.ROTATION:
+        looked = asked > memory.met_at(mirror.id, now)
+        return source.state_of(mirror, document, started, looked=looked)
+    looked = asked > memory.since(mirror.id, mirror.created, now)
+    state = source.state_of(mirror, document, started, looked=looked)
+    found = _looked_up(mirror, known.vault.generations.get(mirror.id))
+    if found.lease_gone or (state.life and state.life.ends <= now):
+        return CredentialState(None, state.hard_end, over=True)
+    return replace(state, unknown=state.unknown or found.unknown)
 
 
 def vanished(known: Context) -> dict[str, float]:

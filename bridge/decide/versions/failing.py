@@ -18,6 +18,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, UNFINISHED, Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
+from bridge.model.versions.source import Ending
 
 
 def fails_after_all(service: Service, mirror: SecretVersion, swarm: SwarmView, now: float) -> bool:
@@ -71,6 +72,7 @@ def is_stuck(
     return any(
         fails_after_all(service, mirror, swarm, now)
         if service.id in mirror.records
-        else mirror.identity.source.has_lease and _fails_since(0.0, service, mirror, swarm, now)
+        else mirror.identity.source.ending != Ending.ROTATION
+        and _fails_since(0.0, service, mirror, swarm, now)
         for service in users
     )

@@ -122,7 +122,9 @@ def _forget(
     if wish is None or wish.refused or wish.do != Do.FORGET:
         return ()
     needed = swarm.needed_ids
-    needed |= {m.id for m in mirrors if m.leased and m.leased.lease and not m.leased.ended}
+    needed |= {
+        m.id for m in mirrors if m.leased and m.leased.is_tracked and m.identity.source.revokes
+    }
     why = "an operator has let go of it, and nothing refers to it"
     by_hand = (mirror for mirror in mirrors if mirror.identity.by_hand)
     given_back = (
@@ -232,6 +234,8 @@ def _rotate(target: Target, wish: OperatorRequest) -> tuple[Annotate, ...] | str
     if not target.secret.leased:
         name, source = target.secret.name, target.secret.source
         return f"{name} is no leased credential: write a new version to {source}"
+    if wish.at_once and not target.secret.source.revokes:
+        return f"nothing of {target.secret.name} is revoked: set `revoke: true` for it first"
     newest, to = (target.mirrors[0] if target.mirrors else None), wish.to or 0
     if newest is None:
         return None  # the first one is made anyhow

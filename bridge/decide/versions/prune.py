@@ -105,9 +105,8 @@ def _unneeded(own: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVers
 
 
 def _has_live_lease(mirror: SecretVersion) -> bool:
-    """Return whether a Docker secret's labels are all that is known of a lease."""
-    leased = mirror.leased
-    return leased is not None and bool(leased.lease) and not leased.ended
+    """Return whether a Docker secret's labels are all that is known of a lease or certificate."""
+    return mirror.leased is not None and mirror.leased.is_tracked
 
 
 def _is_unsettled(target: Target, swarm: SwarmView) -> bool:

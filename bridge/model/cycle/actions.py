@@ -100,7 +100,7 @@ class MintGeneration:
 
 
 class Tend(StrEnum):
-    """A step in the life of a lease, of its custody token, or of a static role's password."""
+    """A step in the life of a lease, of its custody token, of a password or of a certificate."""
 
     MAKE_PERMANENT = "make the custody permanent"
     RENEW_CUSTODY = "renew the custody"
@@ -110,6 +110,7 @@ class Tend(StrEnum):
     RETIRE = "mark the end"
     RELEASE = "revoke the custody"
     ROTATE = "rotate the static role"
+    REVOKE_CERTIFICATE = "revoke the certificate"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
+from bridge.model.versions.source import Ending
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -69,6 +70,7 @@ class LeaseCondition:
         user: Name of the database user; empty where it is not known.
         static: Whether it is the password of a static role. ``lease_ends`` is then when Vault
             rotates it by itself.
+        serial: The serial number, if it is a certificate. ``lease_ends`` is then its expiry.
     """
 
     version: int
@@ -81,6 +83,12 @@ class LeaseCondition:
     role: str = ""
     user: str = ""
     static: bool = False
+    serial: str = ""
+
+    @property
+    def ending(self) -> Ending:
+        """How it ends."""
+        return Ending.ROTATION if self.static else Ending.EXPIRY if self.serial else Ending.LEASE
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -15,6 +15,7 @@ from bridge.model.stored.leased import Fate, GenerationView, Gone
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import (
     Document,
+    IssuerDocument,
     KvDocument,
     KvVersion,
     Life,
@@ -30,7 +31,9 @@ from bridge.model.versions.source import Source
 
 Json = dict[str, Any]
 
-_PLAIN = {noun.__name__: noun for noun in (RoleDocument, Unreadable, Life, Gone, Unknown)}
+_PLAIN = {
+    noun.__name__: noun for noun in (RoleDocument, IssuerDocument, Unreadable, Life, Gone, Unknown)
+}
 """Nouns whose fields are JSON values, but for a ``Reason``."""
 
 
@@ -130,7 +133,7 @@ def _write(noun: Document | Unreadable | Fate) -> list[Any]:
     return [type(noun).__name__, *values]
 
 
-def _fields_of(noun: Unreadable | RoleDocument | Fate | Backoff) -> list[Any]:
+def _fields_of(noun: Unreadable | RoleDocument | IssuerDocument | Fate | Backoff) -> list[Any]:
     return [getattr(noun, each.name) for each in fields(noun)]
 
 
@@ -152,7 +155,7 @@ def _read_document(raw: list[Any]) -> Document | Unreadable:
         case _:
             pass
     found = _read_plain(raw)
-    if not isinstance(found, RoleDocument | Unreadable):
+    if not isinstance(found, RoleDocument | IssuerDocument | Unreadable):
         raise TypeError("no document")
     return found
 

@@ -42,6 +42,7 @@ class Event(StrEnum):
     LEASE_REVOKED = "lease_revoked"
     CUSTODY_REVOKED = "custody_revoked"
     STATIC_ROLE_ROTATED = "static_role_rotated"
+    CERTIFICATE_REVOKED = "certificate_revoked"
     CREDENTIAL_ENDED = "credential_ended"
 
     # An action that did not succeed
@@ -188,6 +189,7 @@ EVENTS: Mapping[Event, About] = {
         _VERSION,
     ),
     Event.STATIC_ROLE_ROTATED: About("info", "Vault was told to rotate a static role", _VERSION),
+    Event.CERTIFICATE_REVOKED: About("info", "a certificate was revoked", _VERSION),
     Event.CREDENTIAL_ENDED: About(
         "info", "a credential is confirmed to be expired or revoked", _VERSION
     ),

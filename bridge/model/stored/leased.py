@@ -17,6 +17,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import text_of
 from bridge.model.reasons import Reason
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     Life,
     Unknown,
@@ -25,9 +26,12 @@ from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,
     ENDED,
+    EXPIRES,
+    ISSUER,
     LEASE,
     RETIRING,
     ROLE,
+    SERIAL,
     TRIES,
     TTL,
     USER,
@@ -45,9 +49,9 @@ class Leased:
 
     Attributes:
         role: Name of its role.
-        lease: Id of the lease; empty for a static role. It is shown nowhere, since whoever may
+        lease: Id of the lease; empty without one. It is shown nowhere, since whoever may
             revoke leases needs no more than the id.
-        accessor: Accessor of the custody token; empty for a static role.
+        accessor: Accessor of the custody token; empty without a lease.
         retiring: Since when it is being ended, RFC 3339; empty while it is kept. It is not renewed
             any more.
         ended: When lease and custody were found to be gone, RFC 3339; else empty.
@@ -57,6 +61,9 @@ class Leased:
         vanished: When leases before it were found to have vanished, as far as they still count.
         user: Name of the database user, which is no credential; empty where it is not known.
         ttl: Seconds that its lease was given at first; 0 where only its role tells.
+        serial: Of a certificate: its serial number.
+        expires: Of a certificate: its end, RFC 3339.
+        issuer: Of a certificate: the fingerprint of its issuer.
     """
 
     role: str
@@ -69,6 +76,14 @@ class Leased:
     vanished: tuple[str, ...] = ()
     user: str = ""
     ttl: int = 0
+    serial: str = ""
+    expires: str = ""
+    issuer: str = ""
+
+    @property
+    def is_tracked(self) -> bool:
+        """Whether it may be valid, and only these labels let the bridge see or cause its end."""
+        return bool(self.lease or self.serial) and not self.ended
 
     @property
     def over(self) -> bool:
@@ -93,12 +108,20 @@ class Leased:
             vanished=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
             user=labels.get(USER, ""),
             ttl=int(ttl) if ttl.isdecimal() else 0,
+            serial=labels.get(SERIAL, ""),
+            expires=labels.get(EXPIRES, ""),
+            issuer=labels.get(ISSUER, ""),
         )
 
 
 def lease_labels(lease: str, accessor: str, role: str) -> dict[str, str]:
     """Return the labels that tie a Docker secret to its lease."""
     return {LEASE: lease, ACCESSOR: accessor, ROLE: role}
+
+
+def certificate_labels(role: str, serial: str, expires: float, issuer: str) -> dict[str, str]:
+    """Return the labels that tie a Docker secret to its certificate."""
+    return {ROLE: role, SERIAL: serial, EXPIRES: timestamp(expires), ISSUER: issuer}
 
 
 def held_by(
@@ -154,6 +177,8 @@ Fate = Life | Gone | Unknown
 @dataclass(frozen=True, slots=True)
 class GenerationView:
     """What Vault answered about the lease and the custody of one generation.
+
+    A certificate has neither, so both say whether it is valid.
 
     Attributes:
         as_of: Seconds since the epoch when the look began.

@@ -143,7 +143,8 @@ class SecretVersion:
             return ()
         if leased.lease:
             return (leased.lease,), (leased.accessor,)
-        return ((source.namespace, source.mount, leased.role, self.identity.created),)
+        which = leased.serial or self.identity.created
+        return ((source.namespace, source.mount, leased.role, which),)
 
     @property
     def quarantined(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from bridge.model.reasons import VAULT_AWAY, Reason
 
@@ -96,6 +96,19 @@ class RoleDocument:
     max_ttl: float
 
 
+@dataclass(frozen=True, slots=True)
+class IssuerDocument:
+    """The issuer that a role signs with now.
+
+    Attributes:
+        issuer: The fingerprint of its certificate.
+        expires: When that expires, seconds since the epoch.
+    """
+
+    issuer: str
+    expires: float
+
+
 NEVER_ROTATED = "0001-01-01T00:00:00Z"
 """Stands for the ``last_vault_rotation`` that Vault omits after ``skip_import_rotation``."""
 
@@ -179,7 +192,7 @@ class Unknown:
 
 @dataclass(frozen=True, slots=True)
 class CredentialState:
-    """The state of a credential that has no lease, as the password of a static role.
+    """The state of a credential that has no lease: a static role's password, or a certificate.
 
     Attributes:
         life: Its life, where it is known to be valid; else None.
@@ -187,14 +200,18 @@ class CredentialState:
             never.
         over: Whether Vault has ended it.
         unknown: Why its state is not known; None where it is.
+        outdated: Why it is to be replaced now although it is valid; else empty.
+        final: Why no successor would last longer; else empty.
     """
 
     life: Life | None
     hard_end: float | None = None
     over: bool = False
     unknown: Unknown | None = None
+    outdated: str = field(default="", kw_only=True)
+    final: str = field(default="", kw_only=True)
 
 
 _NOT_ASKED = VAULT_AWAY | {Reason.LOOKING_AGAIN}
 
-Document = KvDocument | RoleDocument | StaticDocument | PathList
+Document = KvDocument | RoleDocument | StaticDocument | IssuerDocument | PathList

@@ -6,7 +6,7 @@ sorts:
 
 - A *versioned* source: Vault keeps versions, and each becomes a Docker secret (KV v2).
 - A *leased* source: its versions are *generations* of a credential, each of which the bridge has
-  made. It ends with its lease (``has_lease``), or with the next rotation of its password.
+  made. Its ``ending`` says how one ends.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from enum import StrEnum
 from functools import total_ordering
 from typing import Any, ClassVar, Protocol
 
@@ -30,6 +31,17 @@ def _path(kind: type[Source]) -> tuple[str, str]:
     return kind.__module__, kind.__qualname__
 
 
+class Ending(StrEnum):
+    """How a credential ends. The value is what the status calls such a credential."""
+
+    LEASE = "lease"
+    """With its lease, which a custody token holds."""
+    ROTATION = "static"
+    """With the next rotation of its role, which has one password at a time."""
+    EXPIRY = "certificate"
+    """At a time that is fixed when it is issued, or earlier if its serial number is revoked."""
+
+
 class StoredLease(Protocol):
     """What a source needs of ``Leased``."""
 
@@ -37,6 +49,10 @@ class StoredLease(Protocol):
     def role(self) -> str: ...  # noqa: D102
     @property
     def lease(self) -> str: ...  # noqa: D102
+    @property
+    def expires(self) -> str: ...  # noqa: D102
+    @property
+    def issuer(self) -> str: ...  # noqa: D102
 
 
 class StoredVersion(Protocol):
@@ -156,13 +172,23 @@ class Source(ABC):
     # --- the credential behind a version ----------------------------------------------------------
 
     @property
+    def ending(self) -> Ending:
+        """How its credentials end; by default as ``has_lease`` suggests."""
+        return Ending.LEASE if self.has_lease else Ending.ROTATION
+
+    @property
+    def revokes(self) -> bool:
+        """Whether the bridge ends a former credential; if not, that is valid until it expires."""
+        return True
+
+    @property
     def lease_prefix(self) -> str:
         """What the id of each of its leases begins with; empty where it has none of its own."""
         return ""
 
     @property
     def role_name(self) -> str:
-        """Name of the role whose leases these are; empty where it has none of its own."""
+        """Name of the role that issues its credentials; empty where it has none of its own."""
         return ""
 
     @property
@@ -192,7 +218,7 @@ class Source(ABC):
 
         Args:
             started: When it was made, seconds since the epoch by our clock.
-            looked: Whether Vault was looked at since the mirror was first seen.
+            looked: Whether ``document`` is newer than the mirror.
         """
         raise NotImplementedError
 

@@ -110,4 +110,4 @@ class Lookups:
     def _is_asked_about(self, mirror: SecretVersion) -> bool:
         leased = mirror.leased
         ours = mirror.instance == self._instance
-        return ours and leased is not None and bool(leased.lease) and not leased.ended
+        return ours and leased is not None and leased.is_tracked

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from bridge.model.configuration.settings import Settings
 from bridge.model.vault.folder import Unit
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
@@ -61,7 +61,7 @@ class Load:
         sources = [unit.sources[0] for unit in units]
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
-        extra += sum(bool(source.lease_prefix) for source in sources)
+        extra += sum(s.leased and s.ending != Ending.ROTATION for s in sources)
         return cls(len(units), urgent, extra, lists, lookups)
 
 

@@ -9,13 +9,13 @@ from typing import Any
 
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Fate, GenerationView, Gone, custody_meta
+from bridge.model.stored.leased import Fate, GenerationView, Gone, Leased, custody_meta
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
 from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Life, Unknown, Unreadable
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault.cache import VaultAnswers
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -117,14 +117,19 @@ def look_at_generation(vault: Vault, mirror: SecretVersion, now: float) -> Gener
     leased = mirror.leased
     if leased is None:
         raise AssertionError("only generations are looked at")
-    if mirror.lease_role is None:
+    source = mirror.identity.source
+    expires = source.ending == Ending.EXPIRY
+    if mirror.lease_role is None and not expires:
         message = f"the lease that {mirror.docker_name} names is not one of {leased.role}"
         foreign = Unknown(Reason.FOREIGN_LEASE, message, foreign=True)
         return GenerationView(now, foreign, foreign)
-    if mirror.lease_role.namespace != vault.namespace:
+    if source.namespace != vault.namespace:
         message = f"{mirror.docker_name} belongs to another namespace than `vault.namespace`"
         elsewhere = Unknown(Reason.UNMAPPED, message)
         return GenerationView(now, elsewhere, elsewhere)
+    if expires:
+        fate = _asked(lambda: _until_expiry(vault, mirror, leased, now))
+        return GenerationView(now, fate, fate)
     lease = _fate(lambda: vault.leases.lease(leased.lease), now)
     if isinstance(lease, Unknown):
         return GenerationView(now, lease, lease)
@@ -136,14 +141,29 @@ def look_at_generation(vault: Vault, mirror: SecretVersion, now: float) -> Gener
     return GenerationView(now, lease, custody)
 
 
+def _until_expiry(vault: Vault, mirror: SecretVersion, leased: Leased, now: float) -> Fate:
+    source = mirror.identity.source
+    started, ends = (instant(at) / _NANO for at in (mirror.identity.created, leased.expires))
+    if ends <= now or kind_of(source).is_revoked(vault, source, leased):
+        return Gone()
+    return Life(started=started, ends=ends, granted=ends - started, renewed=False, renewable=False)
+
+
 def _fate(
     look: Callable[[], Json | None], now: float, is_ours: Callable[[Json], bool] = lambda _: True
 ) -> Fate:
-    try:
+    def read() -> Fate:
         found = look()
         if found is None:
             return Gone()
         return replace(read_life(found, now), foreign=not is_ours(found))
+
+    return _asked(read)
+
+
+def _asked(read: Callable[[], Fate]) -> Fate:
+    try:
+        return read()
     except VaultUnreachable as error:
         return Unknown(Reason.VAULT_UNREACHABLE, str(error))
     except LoginRefused as error:

@@ -188,6 +188,11 @@ STATIC_ROTATION = _leader(
     "secret",
     "version",
 )
+CERTIFICATE_EXPIRES = _leader(
+    "certificate_expires_timestamp_seconds",
+    "When the oldest certificate in use expires, or its issuer if that is earlier, in Unix time.",
+    "secret",
+)
 HARD_END = _leader(
     "lease_hard_end_timestamp_seconds",
     "When the credential of a generation expires in any case, in Unix time.",

@@ -116,6 +116,7 @@ def _leases(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
     leases = [(c.name, lease) for c in conditions for lease in c.leases]
     alive = Counter(name for name, _ in leases)
     yield gauge(names.GENERATIONS, *(((name,), count) for name, count in alive.items()))
+    yield gauge(names.CERTIFICATE_EXPIRES, *(((c.name,), _certificate_end(c)) for c in conditions))
     dynamic = [(name, lease) for name, lease in leases if not lease.static]
     static = [(name, lease) for name, lease in leases if lease.static]
     for metric, part, end in (
@@ -127,6 +128,12 @@ def _leases(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
         yield gauge(
             metric, *(((name, str(lease.version)), getattr(lease, end)) for name, lease in part)
         )
+
+
+def _certificate_end(condition: Condition) -> float | None:
+    """Return the end of the running version's certificate; of the newest if no task has one."""
+    ends = {lease.version: lease.hard_end for lease in condition.leases if lease.serial}
+    return ends.get(condition.running_version or max(ends, default=0))
 
 
 def servers(known: Known, seen: CycleReport) -> Iterator[GaugeMetricFamily]:

@@ -17,7 +17,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment
 from bridge.model.versions.documents import Life
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Ending, Source
 from bridge.report.http.answers import Known
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
@@ -231,6 +231,7 @@ def _lease(lease: LeaseCondition) -> Lease:
         next=lease.next,
         next_at=lease.next_at,
         because=lease.because,
+        serial=lease.serial,
     )
 
 
@@ -248,8 +249,8 @@ def _bar(condition: Condition, scene: Scene) -> Bar | None:
     mirror = next((m for m in mirrors if m.identity.version == lease.version), None)
     whole = _whole(lease, mirror, scene) if mirror else 0.0
     left = max(0.0, min(1.0, (lease.lease_ends - scene.now) / whole)) if whole > 0 else None
-    low = not lease.static and left is not None and left < _LOW  # Vault rotates by itself
-    return Bar(lease.lease_ends, left, low, static=lease.static)
+    low = lease.ending == Ending.LEASE and left is not None and left < _LOW  # others run down
+    return Bar(lease.lease_ends, left, low, static=lease.static, noun=lease.ending)
 
 
 def _whole(lease: LeaseCondition, mirror: SecretVersion, scene: Scene) -> float:

@@ -40,12 +40,14 @@ class Bar:
         left: The remaining part, from 0 to 1; None if its whole duration is not known.
         low: Whether little is left.
         static: Whether it is a password that Vault rotates then, and not a lease.
+        noun: What expires then, unless it is such a password.
     """
 
     ends: float
     left: float | None
     low: bool
     static: bool = False
+    noun: str = "lease"
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +128,7 @@ class Lease:
     next: str
     next_at: float | None
     because: str
+    serial: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.snapshot import Told
 from bridge.model.text.times import largest_unit, timestamp
+from bridge.model.versions.source import Ending
 
 
 def leader_json(holder: Holder | None) -> dict[str, Any] | None:
@@ -26,7 +27,9 @@ def leader_json(holder: Holder | None) -> dict[str, Any] | None:
 
 def has_leases(conditions: Iterable[Condition]) -> bool:
     """Return whether there are leases that a bridge must renew."""
-    return any(not lease.static for condition in conditions for lease in condition.leases)
+    return any(
+        lease.ending == Ending.LEASE for condition in conditions for lease in condition.leases
+    )
 
 
 def print_leader(

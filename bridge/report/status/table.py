@@ -14,6 +14,7 @@ from rich.text import Text
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.text.times import largest_unit, timestamp
+from bridge.model.versions.source import Ending
 from bridge.report.remedies import remedies_of
 from bridge.report.terminal.colours import HELD, OF_STATE
 from bridge.report.terminal.rows import few, print_table, print_words
@@ -62,7 +63,8 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
     """Return the state of a generation, without the id of its lease and without its accessor."""
     return {
         "version": lease.version,
-        "kind": "static" if lease.static else "lease",
+        "kind": str(lease.ending),
+        **({"serial": lease.serial} if lease.serial else {}),
         "role": lease.role,
         "user": lease.user or None,
         "next": lease.next,
@@ -111,7 +113,8 @@ def print_status(
     cut = console.is_terminal and not whole and len(conditions) > _MOST
     shown = [c for c in conditions if not _is_well(c)] if cut else conditions
     if shown:
-        print_table(_table(shown, now, wide=wide), console, spare=("CHANGED", "AGE", *_ENDS))
+        spare = ("CHANGED", "AGE", "ENDS", *_ENDS.values())
+        print_table(_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
     lines = list(_left_out(len(conditions) - len(shown), len(shown)))
     lines += words_of(*conditions, holds=holds)
@@ -157,17 +160,22 @@ def _while_vault_is_away(
         yield first
 
 
-_ENDS = ("ENDS", "ROTATES", "LEASE")
-"""Titles of the column with the ends of credentials: of both kinds, of static roles, of leases."""
+_ENDS = {Ending.LEASE: "LEASE", Ending.ROTATION: "ROTATES", Ending.EXPIRY: "EXPIRES"}
+"""Titles of the column with the ends of credentials, if all end in the same way."""
+
+_ENDINGS = {
+    Ending.LEASE: "lease expires",
+    Ending.ROTATION: "Vault rotates it",
+    Ending.EXPIRY: "certificate expires",
+}
 
 
 def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     """Return the table. It has a column for leases only if there are any."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("SECRET", overflow="fold")
-    kinds = {lease.static for condition in conditions for lease in condition.leases}
-    both, rotates, lease = _ENDS
-    ends = both if len(kinds) > 1 else rotates if True in kinds else lease
+    kinds = {lease.ending for condition in conditions for lease in condition.leases}
+    ends = _ENDS[min(kinds)] if len(kinds) == 1 else "ENDS"
     titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
     titles += [*([ends] if kinds else []), "AGE", *(["KEPT", "MADE IN VAULT"] if wide else [])]
     for title in titles:
@@ -220,11 +228,10 @@ def lease_words(condition: Condition, now: float) -> list[str]:
     """Return a line for each generation: its user, when it ends, and what happens next."""
     lines: list[str] = []
     for lease in condition.leases:
-        ending = "Vault rotates it" if lease.static else "lease expires"
         ends = [
             f"{what} in {largest_unit(at - now)}"
             for what, at in (
-                (ending, lease.lease_ends),
+                (_ENDINGS[lease.ending], lease.lease_ends),
                 ("custody token expires", lease.custody_ends),
             )
             if at is not None
@@ -239,6 +246,7 @@ def lease_words(condition: Condition, now: float) -> list[str]:
 def _whose(lease: LeaseCondition) -> list[str]:
     """Return the static role and the database user, but no lease id, which could end the lease."""
     role = [f"static role {lease.role}"] if lease.static else []
+    role += [f"serial {lease.serial}"] if lease.serial else []
     return role + ([f"user {lease.user}"] if lease.user else [])
 
 

@@ -93,7 +93,8 @@ def _same_bytes(complete: SecretVersion, mirrors: Sequence[SecretVersion]) -> se
 
 def _is_retired(mirror: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
     if mirror.leased:
-        return bool(mirror.leased.ended)
+        kept_valid = mirror.leased.retiring and not complete.identity.source.revokes
+        return bool(mirror.leased.ended or kept_valid)
     if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:
         return False
     if mirror.id in swarm.standing_in:  # only its unchanged files are in use

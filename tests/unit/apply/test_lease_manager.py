@@ -33,6 +33,7 @@ from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, generation_secret, service_of, task_of
 from tests.support.builders import ROLE as DYNAMIC
 from tests.support.fakes import Clock, FakeSwarm
+from tests.unit.decide.credentials.test_certificates import certificate
 
 STATIC = StaticRoles("", "database", ("a", "b"))
 TTL = 30.0
@@ -41,7 +42,7 @@ SLOW = 40.0
 
 WRITES = frozenset(
     ("issue", "rotate", "renew_token", "shorten", "revoke", "revoke_token", "set_secret_labels")
-)
+) | {"write"}
 
 
 def _static(role: str, name: str = "db", age: float = 100.0, retiring: str = "") -> DockerSecret:
@@ -102,7 +103,10 @@ class Scene:
         leases["issue"] = self._said("issue", issued)
         statics = {name: self._said(name, rotated) for name in ("role", "rotate", "password")}
         vault = SimpleNamespace(
-            leases=SimpleNamespace(**leases), statics=SimpleNamespace(**statics), namespace=""
+            leases=SimpleNamespace(**leases),
+            statics=SimpleNamespace(**statics),
+            write=self._said("write", {"revocation_time": 1}),
+            namespace="",
         )
         swarm = SimpleNamespace(
             secret=self._raw,
@@ -161,6 +165,7 @@ def _tend(step: Tend, secret: DockerSecret) -> TendGeneration:
 PLAIN = generation_secret(1)
 MARKED = generation_secret(1, labels={RETIRING: timestamp(NOW - 5)})
 MARKED_STATIC = _static("a", retiring=timestamp(NOW - 5))
+CERTIFICATE = certificate(1, 1, **{RETIRING: timestamp(NOW - 5)})
 
 LASTING = [
     pytest.param(PLAIN, _mint(DYNAMIC), id="mint"),
@@ -171,6 +176,7 @@ LASTING = [
     pytest.param(MARKED, _tend(Tend.REVOKE, MARKED), id="revoke"),
     pytest.param(MARKED, _tend(Tend.RELEASE, MARKED), id="release"),
     pytest.param(MARKED_STATIC, _tend(Tend.ROTATE, MARKED_STATIC), id="rotate"),
+    pytest.param(CERTIFICATE, _tend(Tend.REVOKE_CERTIFICATE, CERTIFICATE), id="certificate"),
 ]
 lasting = pytest.mark.parametrize(("secret", "action"), LASTING)
 
@@ -385,3 +391,15 @@ def _prechecked(
     with suppress(VaultRefused):
         scene.custodian().mint(action)
     return ended, scene.created
+
+
+@pytest.mark.parametrize(
+    ("secret", "used"), [(CERTIFICATE, True), (certificate(1, 1), False), (MARKED, False)]
+)
+def test_only_a_marked_certificate_that_no_task_has_is_revoked(
+    secret: DockerSecret, used: bool
+) -> None:
+    api = service_of("api")
+    scene = Scene((secret,), services=(api,), tasks=(task_of(api, "db_v1"),) if used else ())
+    assert scene.do(_tend(Tend.REVOKE_CERTIFICATE, secret)) == Result.MOVED
+    assert scene.written == []

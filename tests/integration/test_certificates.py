@@ -1,0 +1,147 @@
+"""`pki`: certificates of a real engine, with exactly the printed policy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+from tests.support.granted import grant, labels_of
+from tests.support.lab import Lab
+from tests.support.processes import eventually
+
+_FILES = {name: {"field": name} for name in ("certificate", "private_key", "ca_chain")}
+
+
+@pytest.fixture
+def pki(lab: Lab) -> Iterator[str]:
+    """Return the mount of an engine with an issuer and the role ``web``."""
+    mount = f"pki-{lab.prefix}x"
+    lab.vault.put(f"sys/mounts/{mount}", type="pki", config={"max_lease_ttl": "100h"})
+    _new_issuer(lab, mount, "first")
+    _role(lab, mount, "web")
+    yield mount
+    lab.vault.unmount(mount)
+
+
+def _new_issuer(lab: Lab, mount: str, name: str) -> None:
+    root = {"common_name": name, "issuer_name": name, "ttl": "50h", "key_type": "ec"}
+    lab.vault.put(f"{mount}/root/generate/internal", **root)
+    lab.vault.put(f"{mount}/config/issuers", default=name)
+
+
+def _role(lab: Lab, mount: str, name: str, **more: Any) -> None:
+    names = {"allowed_domains": "shop.test", "allow_subdomains": True}
+    lab.vault.put(f"{mount}/roles/{name}", **names, key_type="ec", ttl="10h", **more)
+
+
+def _section(mount: str, **more: Any) -> dict[str, Any]:
+    return {"mount": mount, "role": "web", "common_name": "www.shop.test", **more}
+
+
+def _serve(lab: Lab, mount: str, **more: Any) -> None:
+    section = _section(mount, **more)
+    lab.issued("tls", {"web": {}}, pki=section, files=_FILES, lease={"grace": "1s"})
+    grant(lab)
+
+
+def _served(lab: Lab) -> x509.Certificate:
+    """Return the certificate that the task has, with the right key and chain beside it."""
+    pem, key, chain = (lab.swarm.read(lab.name("web"), lab.name(f"tls_{f}"))[0] for f in _FILES)
+    lab.canaries.append(key.splitlines()[1])
+    certificate = x509.load_pem_x509_certificate(pem.encode())
+    assert certificate.public_key() == load_pem_private_key(key.encode(), None).public_key()
+    certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(chain.encode()))
+    return certificate
+
+
+def _is_revoked(lab: Lab, mount: str, certificate: x509.Certificate) -> bool:
+    number = certificate.serial_number
+    serial = number.to_bytes((number.bit_length() + 7) // 8).hex(":")
+    return bool(lab.vault.get(f"{mount}/cert/{serial}")["revocation_time"])
+
+
+def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pki: str) -> None:
+    lab.service("web")
+    _serve(lab, pki, alt_names=["api.shop.test"], ip_sans=["127.0.0.1"], ttl="5h", revoke=True)
+    lab.cli("check")
+    assert lab.name("web") in lab.cli("plan", code=None)
+    lab.sync()
+    first = _served(lab)
+    names = first.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert {str(name.value) for name in names} == {"www.shop.test", "api.shop.test", "127.0.0.1"}
+    (shown,) = lab.status()["tls"]["leases"]
+    assert shown["kind"] == "certificate"
+    assert int(shown["serial"].replace(":", ""), 16) == first.serial_number
+    assert shown["lease_ends"] == f"{first.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}"
+
+    _new_issuer(lab, pki, "second")
+    lab.sync()
+    second = _served(lab)
+    assert second.issuer.rfc4514_string() == "CN=second"
+    assert (_is_revoked(lab, pki, first), _is_revoked(lab, pki, second)) == (True, False)
+
+    bridge = lab.start()
+    (shown,) = lab.status()["tls"]["leases"]
+    lab.vault.put(f"{pki}/revoke", serial_number=shown["serial"])
+    bridge.wait_for("minted", reason="LeaseVanished", version=3)
+    bridge.wait_for("good", version=3)
+    assert not _is_revoked(lab, pki, _served(lab))
+
+
+def test_without_revoke_the_former_certificate_is_shown_as_valid(lab: Lab, pki: str) -> None:
+    lab.service("web")
+    _serve(lab, pki)
+    assert f"{pki}/revoke" not in lab.cli("policy")
+    lab.sync()
+    first = _served(lab)
+    assert "set `revoke: true`" in lab.run("rotate", lab.name("tls"), "--now", code=3).stderr
+    lab.cli("rotate", lab.name("tls"))
+    lab.sync()
+    second = _served(lab)
+    assert not _is_revoked(lab, pki, first)
+    assert [each["version"] for each in lab.status()["tls"]["leases"]] == [1, 2]
+    assert "ended" not in labels_of(lab, "tls_ca_chain")[1] | labels_of(lab, "tls_certificate")[1]
+
+    _serve(lab, pki, revoke=True)
+    lab.sync()
+    assert [_is_revoked(lab, pki, each) for each in (first, second, _served(lab))] == [1, 1, 0]
+
+
+def test_a_mistake_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> None:
+    _role(lab, pki, "leased", generate_lease=True)
+    _role(lab, pki, "unstored", no_store=True)
+    lab.vault.put(f"sys/mounts/{pki}-empty", type="pki")
+    _role(lab, f"{pki}-empty", "web")
+    held = {
+        "role": (_section(pki, role="wep"), "there is no role wep"),
+        "mount": (_section("nothing"), "nothing is mounted at nothing/"),
+        "issuer": (_section(f"{pki}-empty"), "no default issuer"),
+        "leased": (_section(pki, role="leased"), "generate_lease=false"),
+        "long": (_section(pki, ttl="60h"), "give the role a new issuer, or lower `ttl`"),
+    }
+    issued = {
+        "short": (_section(pki, ttl="10m"), "raise `ttl`"),
+        "unstored": (_section(pki, role="unstored", revoke=True), "no_store=false"),
+    }
+    for name, (section, _) in (held | issued).items():
+        lab.issued(name, {}, pki=section, format="json")
+    lab.issued("key", {}, pki=_section(pki), template="{{ private_key }}")
+    lab.issued("name", {}, pki=_section(pki, common_name="other.test"), format="json")
+    grant(lab)
+    found = lab.json("check", code=3)["findings"]
+    errors = {f["where"]: f["message"] for f in found if f["level"] == "error"}
+    assert "without `certificate`" in errors.pop(f"secrets.{lab.name('key')}")
+    for name, (_, words) in (held | issued).items():
+        assert words in errors.pop(f"secrets.{lab.name(name)}")
+    assert not errors
+    bridge = lab.start()
+    eventually(lambda: len(bridge.lines("minted")) == len(issued) + 1)
+    bridge.wait_for("held", secret=lab.name("name"))
+    status = lab.status(code=3)
+    assert "other.test not allowed by this role" in status["name"]["message"]
+    assert {name for name in status if status[name]["state"] == "Synced"} == {"key", *issued}
+    lab.vault.unmount(f"{pki}-empty")

@@ -1,0 +1,62 @@
+"""The sections `leased` and `pki`: what is refused, and which policy follows."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from bridge.report.policy import creds_rules, rules_of
+from tests.unit.config.test_load import CANARY, Read
+
+_BASE = """\
+vault:
+  address: https://vault:8200
+  auth: {method: token, token_file: /t}
+  custody: {token_role: c}
+secrets:
+"""
+_PKI = "mount: pki, role: web, common_name: shop.test"
+
+
+@pytest.mark.parametrize(
+    ("secret", "problem"),
+    [
+        ("leased: {path: rabbitmq}, format: json", "leased.path: a path of a secrets engine"),
+        ("leased: {path: sys/seal}, format: json", "leased.path: a path of a secrets engine"),
+        ("leased: {path: 'a/b?c=d'}, format: json", "leased.path: parameters go into `data`"),
+        ("leased: {path: a/b, method: DELETE}, format: json", "leased.method: one of GET"),
+        (f"leased: {{path: a/b, data: {{c: [{CANARY}]}}}}, format: json", "data.c: `GET` takes"),
+        ("leased: {path: a/b}", "format: a credential has several fields"),
+        ("leased: {path: a/b}, format: json, precheck: 'mysql://h/d'", "precheck: it is for"),
+        (f"pki: {{{_PKI}}}", "format: a credential has `certificate`, `private_key`, `issuing"),
+        (f"pki: {{{_PKI}}}, template: '{{{{ password }}}}'", "template: with `certificate`"),
+        (f"pki: {{{_PKI}, ip_sans: [{CANARY}]}}, format: json", "an IP address is needed"),
+        (f"pki: {{{_PKI}, alt_names: ['a,b']}}, format: json", "one name is needed"),
+        (f"pki: {{{_PKI}, ttl: 0s}}, format: json", "pki.ttl: "),
+        (f"pki: {{{_PKI}}}, format: json, precheck: 'mysql://h/d'", "precheck: it is for"),
+    ],
+)
+def test_a_mistake_is_named_at_its_key(tmp_path: Path, secret: str, problem: str) -> None:
+    (found,) = Read(tmp_path).refused(f"{_BASE}  one: {{{secret}}}\n")
+    assert problem in found
+
+
+def test_the_policy_has_only_what_is_sent(tmp_path: Path) -> None:
+    read = Read(tmp_path)(
+        f"{_BASE}  a: {{pki: {{{_PKI}, ttl: 1d, revoke: true}}, format: json}}\n"
+        "  b: {leased: {path: k/creds/app, method: put, data: {ns: shop}}, template: '{{ any }}'}\n"
+    )
+    own = rules_of(read.desired, read.settings.vault)
+    granted = {r.path: (r.capabilities, r.parameters) for r in own if r.path[0] in "pk"}
+    assert granted == {
+        "pki/roles/web": (("read",), ()),
+        "pki/issue/web": (("update",), ("common_name", "ttl")),
+        "pki/revoke": (("update",), ("serial_number",)),
+        "k/roles/app": (("read",), ()),
+        "k/role/app": (("read",), ()),
+    }
+    (custody,) = creds_rules(read.desired)
+    assert custody.hcl == (
+        'path "k/creds/app" { capabilities = ["update"], allowed_parameters = { "ns" = [] } }'
+    )

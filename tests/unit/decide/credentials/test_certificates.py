@@ -1,0 +1,197 @@
+"""Certificates: renewed before their expiry, and revoked only on request."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from bridge.decide.inferred import infer_vault
+from bridge.model.cycle.actions import MintGeneration, RemoveSecret, RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.snapshot import read_view, write_view
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import Gone, certificate_labels
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.rotation_request import Request
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import (
+    IssuerDocument,
+    KvDocument,
+    KvVersion,
+    Unknown,
+    Unreadable,
+)
+from bridge.model.versions.labels import (
+    EXPIRES,
+    GOOD,
+    LAYOUT,
+    RETIRING,
+    labels_of,
+    read_source,
+    source_label,
+)
+from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.sources.pki.source import PkiRole
+from tests.support.builders import (
+    NOW,
+    PATH,
+    actions_of,
+    desired_of,
+    leased,
+    leased_world,
+    plan_of,
+    seen,
+    service_of,
+    task_of,
+    tended,
+)
+
+HOUR = 3600.0
+KEEPS: Any = PkiRole(namespace="", mount="pki", role="web", common_name="shop.test")
+REVOKES: Any = replace(KEEPS, revoke=True)
+ISSUER = IssuerDocument("first", NOW + 1000 * HOUR)
+
+
+def certificate(number: int, hours: float, source: Any = REVOKES, **labels: str) -> DockerSecret:
+    """Return the Docker secret of a good certificate of 30 hours, issued some hours ago."""
+    made = NOW - hours * HOUR
+    own = labels_of("default", "db", Identity(source, ONE_LIFE, number, timestamp(made)))
+    own |= certificate_labels("web", f"0{number}", made + 30 * HOUR, "first")
+    own |= {GOOD: timestamp(made + 10), **labels}
+    return DockerSecret(f"id-db_v{number}", f"db_v{number}", made, own)
+
+
+def _world(*secrets: DockerSecret, issuer: Any = ISSUER, **more: Any) -> World:
+    lives = {KEEPS: issuer, REVOKES: issuer}
+    return leased_world(secrets, [service_of("api", secrets[-1].name)], lives=lives, **more)
+
+
+def _plan(world: World, source: Any = REVOKES, **rules: Any) -> Plan:
+    return plan_of(desired_of(secrets=[leased("api", role=source, **rules)]), world)
+
+
+def _mints(plan: Plan) -> list[Reason]:
+    return [action.reason for action in actions_of(plan, MintGeneration)]
+
+
+def _alarms(plan: Plan) -> list[str]:
+    return [hold.message for hold in plan.holds if hold.reason == Reason.LEASE_ENDING]
+
+
+def _retired(seconds: float) -> dict[str, str]:
+    return {RETIRING: timestamp(NOW - seconds)}
+
+
+def test_it_is_renewed_at_rotate_before_of_its_life() -> None:
+    young = _plan(_world(certificate(1, 19)))
+    assert not young.chains
+    (shown,) = young.conditions[0].leases
+    assert (shown.serial, shown.lease_ends, shown.next_at) == ("01", NOW + 11 * HOUR, NOW + HOUR)
+    assert _mints(_plan(_world(certificate(1, 21)))) == [Reason.ROTATION_DUE]
+    assert _mints(_plan(_world(certificate(1, 19)), rotate_before=0.5)) == [Reason.ROTATION_DUE]
+
+
+def test_another_issuer_counts_only_if_it_was_read_after_the_certificate_was_made() -> None:
+    world = _world(certificate(1, 1), issuer=replace(ISSUER, issuer="second"))
+    assert _mints(_plan(world)) == [Reason.ROTATION_DUE]
+    stale = replace(world.vault, asked={REVOKES: NOW - 2 * HOUR})
+    assert not _mints(_plan(replace(world, vault=stale)))
+
+
+def test_an_expiring_issuer_raises_the_alarm_instead_of_ever_faster_renewals() -> None:
+    plan = _plan(_world(certificate(1, 27), issuer=replace(ISSUER, expires=NOW + 3 * HOUR)))
+    assert not _mints(plan)
+    (alarm,) = _alarms(plan)
+    assert "its issuer expires" in alarm
+
+
+def test_the_alarm_needs_no_answer_of_vault() -> None:
+    down = Unknown(Reason.VAULT_UNREACHABLE, "down")
+    away = Unreadable(Reason.VAULT_UNREACHABLE, "down", everywhere=True)
+    plan = _plan(_world(certificate(1, 27), issuer=away, views={"db_v1": seen(down, down)}))
+    (alarm,) = _alarms(plan)
+    assert f"expires at {timestamp(NOW + 3 * HOUR)}" in alarm
+
+
+def test_a_revoked_or_expired_certificate_is_replaced() -> None:
+    revoked = _world(certificate(1, 1), views={"db_v1": seen(Gone(), Gone())})
+    assert _mints(_plan(revoked)) == [Reason.LEASE_VANISHED]
+    assert _mints(_plan(_world(certificate(1, 31)))) == [Reason.LEASE_VANISHED]
+
+
+def test_nothing_is_concluded_from_a_damaged_expiry() -> None:
+    plan = _plan(_world(certificate(1, 1, **{EXPIRES: "soon"})))
+    assert not plan.chains
+    assert plan.conditions[0].reason == Reason.NOT_UNDERSTOOD
+
+
+def test_the_former_one_stays_while_a_task_has_it() -> None:
+    secrets, api = (certificate(1, 2), certificate(2, 1)), service_of("api", "db_v2")
+    tasks = [task_of(api, "db_v2"), task_of(api, "db_v1", number=2)]
+    assert tended(_plan(_world(*secrets, tasks=tasks))) == {}
+    assert tended(_plan(_world(*secrets))) == {"db_v1": ["RETIRE"]}
+
+
+@pytest.mark.parametrize(
+    ("then", "now", "since", "steps"),
+    [
+        (REVOKES, REVOKES, 10, []),
+        (REVOKES, REVOKES, 31, ["REVOKE_CERTIFICATE"]),
+        (KEEPS, REVOKES, 31, ["REVOKE_CERTIFICATE"]),
+        (REVOKES, KEEPS, 31, []),
+    ],
+)
+def test_it_is_revoked_after_its_grace_as_is_configured_now(
+    then: PkiRole, now: PkiRole, since: float, steps: list[str]
+) -> None:
+    """Both were issued in the same second, and are two credentials all the same."""
+    world = _world(certificate(1, 1, then, **_retired(since)), certificate(2, 1, now))
+    assert tended(_plan(world, now)).get("db_v1", []) == steps
+
+
+@pytest.mark.parametrize(("hours", "noted"), [(29, []), (31, [Reason.CREDENTIAL_ENDED])])
+def test_one_that_is_not_revoked_is_kept_in_sight_until_it_expires(
+    hours: float, noted: list[Reason]
+) -> None:
+    former = [certificate(n, hours, KEEPS, **_retired(HOUR)) for n in range(1, 8)]
+    plan = _plan(_world(*former, certificate(8, 1, KEEPS)), KEEPS)
+    assert not actions_of(plan, RemoveSecret)
+    assert [action.reason for chain in plan.chains for action in chain] == noted * 7
+    assert len(plan.conditions[0].leases) == 8
+
+
+def test_a_request_to_revoke_is_refused_without_revoke() -> None:
+    wish = OperatorRequest(do=Do.ROTATE, at="t", to=1, at_once=True, first=True)
+    plan = _plan(_world(certificate(1, 1, KEEPS), wishes={"db": wish}), KEEPS)
+    reasons = {action.reason for chain in plan.chains for action in chain}
+    assert Reason.WISH_REFUSED in reasons
+    assert Reason.RETIRING not in reasons
+
+
+def test_a_request_in_vault_is_answered_once_whatever_the_clocks_say() -> None:
+    asked = timestamp(NOW - HOUR + 1)
+    for labels, mints in (({}, 1), (Request(str(PATH), 1, asked, ()).label, 0)):
+        world = _world(certificate(1, 1, **labels))
+        paths = {**world.vault.paths, PATH: KvDocument(asked, 1, {1: KvVersion(asked)})}
+        world = replace(world, vault=replace(world.vault, paths=paths))
+        assert len(_mints(_plan(world, rotate_on=PATH))) == mints
+
+
+def test_commands_know_the_expiry_without_vault() -> None:
+    world = _world(certificate(1, 1))
+    assert read_view(write_view(world.vault)).paths == world.vault.paths
+    inferred = infer_vault(desired_of(secrets=[leased("api", role=REVOKES)]), world.swarm, NOW)
+    plan = _plan(replace(world, vault=inferred))
+    assert not actions_of(plan, RollService)
+    assert plan.conditions[0].leases[0].hard_end == NOW + 29 * HOUR
+
+
+def test_older_bridges_cannot_misread_its_labels() -> None:
+    source = replace(REVOKES, alt_names=("a", "b"), ip_sans=("::1",), ttl=60)
+    assert read_source(source_label(source)) == source
+    assert source.label.keys().isdisjoint(("path", "role", "roles", "prefix"))
+    assert certificate(1, 1).labels[LAYOUT] == "2"

@@ -1,0 +1,64 @@
+"""What the kind `pki` makes of Vault's answers."""
+
+from __future__ import annotations
+
+import time
+from datetime import UTC, datetime
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from bridge.errors import NotVault, VaultRefused
+from bridge.model.reasons import Reason
+from bridge.model.text.times import moment
+from bridge.sources.pki import requests
+from bridge.sources.pki.x509 import read_issuer
+from tests.unit.decide.credentials.test_certificates import KEEPS, REVOKES
+
+
+@pytest.mark.parametrize("year", [1999, 2049, 2050, 9999])
+def test_the_expiry_of_an_issuer_is_read_in_both_notations(year: int) -> None:
+    key, end = ec.generate_private_key(ec.SECP256R1()), datetime(year, 2, 3, 4, 5, 6, tzinfo=UTC)
+    name = x509.Name.from_rfc4514_string(f"CN=root,O={'long' * 50}")
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 7)
+    builder = builder.not_valid_before(end.replace(year=1990)).not_valid_after(end)
+    made = builder.sign(key, hashes.SHA256())
+    issuer = read_issuer(made.public_bytes(serialization.Encoding.PEM).decode())
+    assert issuer.expires == end.timestamp()
+    assert issuer.issuer == made.fingerprint(hashes.SHA256()).hex()
+
+
+def test_a_revocation_that_vault_declines_with_a_success_is_a_failure() -> None:
+    with pytest.raises(VaultRefused, match="has not revoked 01"):
+        requests.revoke(Mock(write=Mock(return_value={})), REVOKES, "01")
+
+
+def test_a_refused_lookup_does_not_count_as_valid() -> None:
+    vault = Mock(read=Mock(side_effect=VaultRefused(Reason.PERMISSION_DENIED, "no")))
+    with pytest.raises(VaultRefused):
+        requests.is_revoked(vault, REVOKES, "01")
+
+
+@pytest.mark.parametrize(("source", "writes"), [(REVOKES, 2), (KEEPS, 1)])
+def test_a_certificate_that_was_not_stored_is_revoked_if_allowed(source: Any, writes: int) -> None:
+    data = dict.fromkeys(("certificate", "private_key", "issuing_ca", "serial_number"), "x")
+    vault = Mock(write=Mock(return_value=data | {"expiration": 1, "revocation_time": 1}))
+    made = requests.issue(vault, source, "issuer", "now")
+    made.let_go()
+    assert made.fields["ca_chain"] == "x"
+    assert vault.write.call_count == writes
+
+
+@pytest.mark.parametrize(
+    ("health", "expected"),
+    [({"server_time_utc": 100}, 100.5), ({"server_time_utc": 40}, 40), (NotVault("no"), 100.5)],
+)
+def test_a_certificate_is_dated_by_vaults_clock(
+    monkeypatch: pytest.MonkeyPatch, health: object, expected: float
+) -> None:
+    monkeypatch.setattr(time, "time", lambda: 100.5)
+    assert moment(requests.vaults_time(Mock(health=Mock(side_effect=[health])))) == expected
