@@ -168,8 +168,8 @@ class SecretVersion:
 
     @property
     def begun(self) -> bool:
-        """Whether a rollout of it is recorded, done or not."""
-        return bool(self.records)
+        """Whether a rollout of it is recorded, done or not; a skipped one is none."""
+        return any(not record.skipped for record in self.records.values())
 
     @property
     def rolling(self) -> bool:

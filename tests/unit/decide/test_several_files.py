@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.decide.cycle import decide
@@ -199,3 +201,18 @@ def test_a_rollback_of_a_skipped_version_restarts_nothing():
     shop.write(user="u2")
     shop.ask("rollback", None)
     assert (shop.has, shop.plan.conditions[0].running_version) == ({"db": "db_v1"}, 1)
+
+
+def test_a_skipped_service_does_not_take_the_place_of_an_approval():
+    shop = Shop("user", "ca", skips=True)
+    others = [shop.swarm.deploy(name, 1, "rollback") for name in ("a", "b")]
+    (secret,) = shop.desired.secrets
+    services = [Mapping(name, (FileFields(file="user"),)) for name in ("a", "b")]
+    secret = replace(secret, services=(Mapping("api", (FileFields(file="ca"),)), *services))
+    shop.desired = replace(shop.desired, secrets=(secret,))
+    shop.write()
+    before = [shop.swarm.service(other)["Spec"] for other in others]
+    shop.desired = replace(shop.desired, max_services=1)
+    shop.write(user="u2")
+    assert Reason.NEEDS_APPROVAL in shop.holds
+    assert [shop.swarm.service(other)["Spec"] for other in others] == before
