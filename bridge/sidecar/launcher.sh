@@ -47,7 +47,7 @@ share() {  # shows a path of this machine in the container, unless it would hide
   [ ! -e "$path" ] || add -v "$path:$path"
 }
 
-subcommand='' before='' image=${BRIDGE_IMAGE:-}
+subcommand='' before='' watch='' image=${BRIDGE_IMAGE:-}
 for word; do
   case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac
   case $before in
@@ -59,6 +59,7 @@ for word; do
   esac
   case $word in
     - | /dev/stdin) add -i ;;
+    --watch) watch=vault-bridge-watch-$$ ;;
     '' | -*) ;;
     *) share "$(dirname -- "$word")"
        [ "$before" = --out ] || share "$word" ;;
@@ -108,6 +109,10 @@ case $subcommand in
     done ;;
 esac
 if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
+if [ -n "$watch" ]; then  # Docker would leave it running when the terminal or the pipe is gone
+  add --name "$watch"
+  (trap '' HUP INT TERM; while kill -0 $$; do sleep 1; done; docker kill "$watch") >/dev/null 2>&1 &
+fi
 
 replace=''
 container() {

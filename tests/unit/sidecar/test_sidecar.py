@@ -19,6 +19,7 @@ from bridge.sidecar.deployment import GENERATED, config_content, updated_rules
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.progress import DeployFailed, waiting_for
 from bridge.sidecar.stack_file import read_stack
+from tests.support.processes import eventually
 from tests.unit.cli.test_init import ADDRESS, NONE
 
 
@@ -135,6 +136,14 @@ def test_a_bridge_that_was_stopped_as_unhealthy_is_named():
             waiting_for(service(update), stopped, ())
 
 
+DOCKER = r"""#!/bin/sh
+case $1 in
+  run) printf '%s\0' "$@"; cat >"$0.stdin" ;;
+  kill) echo "$2" >>"$0.killed" ;;
+esac
+"""
+
+
 @pytest.fixture
 def launch(tmp_path):
     """Run a launcher in a folder with an awkward name; return the arguments of `docker run`."""
@@ -143,7 +152,7 @@ def launch(tmp_path):
     launcher = Launcher(folder / "bridge.yaml", folder / "bridge.yml", "bridge", "image")
     launcher.file.write_text(launcher.text())
     docker = tmp_path / "docker"
-    docker.write_text('#!/bin/sh\n[ "$1" != run ] || { printf "%s\\0" "$@"; cat >"$0.stdin"; }\n')
+    docker.write_text(DOCKER)
     docker.chmod(0o755)
 
     def run(*words, stdin=b""):
@@ -180,3 +189,12 @@ def test_the_launcher_passes_the_variables_of_any_stack_file(launch, tmp_path, e
     assert "PW_NAME" in launch("config", "convert", tmp_path / "stack.yml")
     assert "PW_NAME" in launch("render", "-", stdin=stack)
     assert (tmp_path / "docker.stdin").read_bytes() == stack
+
+
+def test_a_watch_does_not_outlive_the_launcher(launch, tmp_path):
+    """Docker's client exits when its terminal or pipe is gone, and leaves the container running."""
+    killed = tmp_path / "docker.killed"
+    killed.touch()
+    words = launch("status", "--watch")
+    name = words[words.index("--name") + 1]
+    eventually(lambda: killed.read_text().split() == [name])
