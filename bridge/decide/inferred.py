@@ -13,10 +13,9 @@ from bridge.decide.resolve import resolve
 from bridge.decide.trees import grow
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import EVERYTHING, Seen, VaultView
+from bridge.model.vault.view import EVERYTHING, NOT_ASKED, Seen, VaultView
 from bridge.model.versions.documents import Document, KvDocument, Life, Unreadable
 from bridge.model.versions.source import Source
 
@@ -52,10 +51,7 @@ def _paths(
     desired: Desired, swarm: SwarmView, seen: Seen
 ) -> Mapping[Source, Document | Unreadable]:
     """Return what is known of each path; of several secrets there, the one counts that has most."""
-    paths: dict[Source, Document | Unreadable] = {
-        source: Unreadable(Reason.VAULT_UNREACHABLE, "Vault was not asked")
-        for source in desired.sources
-    }
+    paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_ASKED)
     for secret in desired.secrets:
         every = swarm.mirrors_of(desired.instance, secret.name)
         own = [mirror for mirror in every if mirror.identity.source == secret.source]

@@ -38,6 +38,9 @@ class Unusable(Unreadable):
 
 
 NOT_YET = Unreadable(Reason.LOOKING_AGAIN, "Vault has yet to be asked for it")
+NOT_ASKED = Unreadable(
+    Reason.VAULT_UNREACHABLE, "unknown, since Vault was not asked: run `status --vault`"
+)
 
 
 def version_of(why: Unreadable) -> int | None:

@@ -14,6 +14,7 @@ from rich.text import Text
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.text.times import largest_unit, timestamp
+from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
 from bridge.report.remedies import remedies_of
 from bridge.report.terminal.colours import HELD, OF_STATE
@@ -297,7 +298,7 @@ def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str
     for (text, reason, state), alike in found.items():
         between = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], between)}: {text} ({reason})"
-        if state in (State.HELD, State.DEGRADED):
+        if state in (State.HELD, State.DEGRADED) and text != NOT_ASKED.message:
             yield from _to_do(reason, alike)
 
 

@@ -18,6 +18,7 @@ from bridge.model.versions.documents import KvDocument, Life, StaticDocument, Un
 from bridge.model.versions.labels import ROLE as ROLE_LABEL
 from bridge.model.versions.labels import labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.report.status.table import words_of
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import (
     NOW,
@@ -69,6 +70,9 @@ def test_a_lease_is_taken_for_alive_and_no_other_is_made() -> None:
     assert view.lease.ends > NOW
     plan = decide(desired, World(vault, swarm), Memory(), NOW)
     assert actions_of(plan, MintGeneration) == []
+    said = "\n".join(words_of(*plan.conditions))
+    assert "status --vault" in said
+    assert "unseal" not in said  # nothing is known to be wrong with Vault
 
 
 @pytest.mark.parametrize("names", [("db", "other"), ("other", "db")])
