@@ -173,7 +173,7 @@ def _minted(instance: str, action: MintGeneration, vault: VaultView, now: float)
     if isinstance(document, StaticDocument) and not action.rotate and action.role in document.roles:
         made = document.roles[action.role].rotated
     labels = _labels(instance, action, made)
-    ready = now - source.delay  # so that the rollouts which follow are forecast too
+    ready = now - 2 * source.delay  # so that the rollouts which follow are forecast too
     return DockerSecret(f"planned {action.docker_name}", action.docker_name, ready, labels)
 
 

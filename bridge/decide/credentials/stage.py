@@ -157,7 +157,7 @@ def _living(found: Generation, known: Context) -> Generation:
 def _ready_at(mirror: SecretVersion, known: Context) -> float | None:
     delay = mirror.identity.source.delay
     at = known.memory.since(mirror.id, mirror.created, known.now) + delay
-    return at if known.now < at else None
+    return at if delay and known.now < at else None
 
 
 def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Generation:

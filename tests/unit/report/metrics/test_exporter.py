@@ -44,6 +44,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.credentials.test_certificates import HOUR, ISSUER, REVOKES, certificate
 
 Samples = Mapping[tuple[str, ...], float]
 
@@ -339,3 +340,10 @@ def test_a_scrape_of_a_thousand_secrets_costs_one_rendering_for_each_cycle(
     monkeypatch.setattr(exporter, "states", lambda *_: pytest.fail("it is the same cycle"))
     bridge.known = replace(bridge.known, now=NOW + 1)
     assert bridge.text().count("\n") == first.count("\n")
+
+
+def test_it_shows_when_the_certificate_in_use_expires_and_not_its_successor(bridge: Bridge) -> None:
+    world = leased_world([certificate(1, 21), certificate(2, 0)], [API], lives={REVOKES: ISSUER})
+    bridge.cycle(desired_of(secrets=[leased("api", role=REVOKES)]), world)
+    expires = bridge.scrape()["vault_bridge_certificate_expires_timestamp_seconds"]
+    assert expires == {("db",): NOW + 9 * HOUR}
