@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from tests.backends.scene import SECRET, Source, login_in, password_in
 from tests.support.application import is_refusal
+from tests.support.authority import Authority
 from tests.support.database import Database
 from tests.support.holders import Files
 from tests.support.lab import Json, Lab
@@ -49,8 +50,39 @@ def _static(_: Lab, database: Database) -> Source:
     return _on_postgres(database, {"static": roles, "format": "json"})
 
 
+def _leased(_: Lab, database: Database) -> Source:
+    return _dynamic(database, {"leased": {"path": f"{database.mount}/creds/app"}, "format": "json"})
+
+
+def _files(_: Lab, database: Database) -> Source:
+    files = {name: {"field": name} for name in ("username", "password")}
+    return _dynamic(
+        database, {"database": {"mount": database.mount, "role": "app"}, "files": files}
+    )
+
+
+NAMES = ("web.example.net", "www.example.net", "127.0.0.1")
+
+
+def certificates(authority: Authority) -> Source:
+    """Return a certificate for ``NAMES`` beside its key; former ones are revoked."""
+    common, other, address = NAMES
+    names = {"common_name": common, "alt_names": [other], "ip_sans": [address]}
+    return Source(
+        entry={
+            "pki": {"mount": authority.mount, "role": "web", "ttl": "24h", "revoke": True, **names},
+            "files": {"cert": {"field": "certificate"}, "key": {"field": "private_key"}},
+        },
+        accepts=lambda files: authority.accepts(files["cert"], files["key"]),
+        secrets=lambda files: files["key"].splitlines()[1:2],
+    )
+
+
 KINDS: dict[str, Callable[[Lab, Database], Source]] = {
     "kv": _kv,
     "database": _database,
     "static": _static,
+    "leased": _leased,
+    "pki": lambda lab, _: certificates(Authority(lab)),
+    "files": _files,
 }

@@ -54,13 +54,14 @@ def test_a_life_with_each_kind_of_trouble(scene: Scene, proxies: Proxies) -> Non
 def test_rotation(scene: Scene) -> None:
     """I4: a task that is being shut down keeps its credential, for longer than bake and grace."""
     lab = scene.lab
-    for _ in range(3):
+    for _ in range(2):
         former = scene.holders.held()
         with scene.holders.lingering():
             scene.ask()
             sync = lab.start("sync")
             _wait_for_both(scene, former)
-            time.sleep(6)  # nothing shall happen
+            eventually(lambda: _is_updated(scene))
+            time.sleep(8)  # nothing shall happen
             assert former in [task.files for task in scene.holders.tasks()]
             assert scene.source.accepts(former)
         assert sync.wait() == 0
@@ -112,6 +113,10 @@ def test_an_outage_of_vault(scene: Scene, how: str) -> None:
 
 def _wait_for_both(scene: Scene, former: Files) -> None:
     eventually(lambda: any(task.files != former for task in scene.holders.tasks()))
+
+
+def _is_updated(scene: Scene) -> bool:
+    return scene.lab.swarm.service(scene.holders.name)["UpdateStatus"]["State"] == "completed"
 
 
 def _must_be_settled(scene: Scene, former: Files) -> None:

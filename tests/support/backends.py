@@ -50,7 +50,12 @@ class Backend(ABC):
         self.port = free_port()
         self.password = uuid.uuid4().hex
         self._environ = {"PATH": PATH, "HOME": str(folder), "LC_ALL": "C.UTF-8"}
-        self._server = Server(self._prepare(), folder / "log", self._environ)
+        self._command = self._prepare()
+        self.start()
+
+    def start(self) -> None:
+        """Start it, also after ``close``, and wait until it serves."""
+        self._server = Server(self._command, self.folder / "log", self._environ)
         self._server.wait_until(self._serves)
 
     @abstractmethod

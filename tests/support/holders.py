@@ -156,6 +156,12 @@ class Load:
         eventually(lambda: bool(self.failures) or self.accepted.count(files) >= number)
         assert not self.failures
 
+    def must_be_refused(self) -> None:
+        """Wait for a refusal that a test has caused, stop, and forget the failures."""
+        eventually(lambda: any(why.endswith(": refused") for why in self.failures))
+        self.stop()
+        self.failures.clear()
+
     def _run(self) -> None:
         while not self._over.wait(self._pause):
             try:
