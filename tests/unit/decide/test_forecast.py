@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -18,7 +19,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
-from bridge.model.versions.documents import StaticDocument, StaticRole, Unreadable
+from bridge.model.versions.documents import RoleDocument, StaticDocument, StaticRole, Unreadable
 from bridge.model.versions.labels import GOOD, SHAPE
 from bridge.report.status.exits import exit_code
 from bridge.sources.kv.source import KvPath
@@ -43,6 +44,8 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.credentials.test_any_engine import QUEUE
+from tests.unit.decide.credentials.test_certificates import ISSUER, REVOKES
 
 PAIR = StaticRoles("", "database", ("a", "b"))
 
@@ -269,3 +272,15 @@ def test_a_path_that_is_gone_is_held_and_does_not_wait_besides() -> None:
     found = foresee(desired_of("api"), world, told, Memory(), NOW)
     assert [hold.reason for hold in found.holds] == [Reason.PATH_MISSING]
     assert found.waiting == ()
+
+
+@pytest.mark.parametrize(
+    ("source", "seen"),
+    [(REVOKES, ISSUER), (replace(QUEUE, ready_after=0.1), RoleDocument(0.0, 0.0))],
+)
+def test_the_roll_to_a_certificate_or_a_delayed_credential_is_foreseen(
+    source: Any, seen: object
+) -> None:
+    world = world_of({source: seen}, (), [service_of("api")])
+    found = _forecast(desired_of(secrets=[leased("api", role=source)]), world)
+    assert [change.kind for change in found.changes] == [ChangeKind.CREATE, ChangeKind.ROLL]

@@ -98,3 +98,15 @@ def test_the_label_keeps_no_parameter_and_older_bridges_cannot_misread_it() -> N
     assert digest_of(data) == digest_of(dict(reversed(data.items()))) != digest_of({"ttl": 60})
     assert source.label.keys().isdisjoint(("path", "role", "roles", "prefix"))
     assert (_secret(1).labels[LAYOUT], generation_secret(1).labels[LAYOUT]) == ("2", "1")
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "paths"),
+    [
+        ("aws/sts/shop", ("team/aws/roles/shop", "team/aws/role/shop")),
+        ("roleset/shop/key", ()),
+        ("creds", ()),
+    ],
+)
+def test_a_role_is_looked_for_only_beside_a_usual_path(endpoint: str, paths: object) -> None:
+    assert replace(QUEUE, mount="team", endpoint=endpoint).role_paths == paths
