@@ -48,7 +48,7 @@ def test_a_plan_is_carried_out_or_refused_with_what_differs(lab: Lab) -> None:
     # 3. Another configuration, and a file that is no plan. The report is not in the way.
     planned = lab.run("plan", "--out", "-")
     assert planned.stderr.endswith("`vault-bridge sync --plan -` carries out this plan.\n")
-    file.write_text(planned.stdout)
+    file.write_text(planned.stdout, "utf-16", newline="\r\n")  # as PowerShell redirects it
     lab.settings(rollout={"bake": "2s", "max_in_flight": 1})
     refused = lab.run("sync", "--plan", str(file), code=3).stderr
     assert "the configuration is not the one that it was made with" in refused
