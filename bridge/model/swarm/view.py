@@ -45,7 +45,7 @@ class Unread:
     name: str
     service_id: str = ""
     error: str = ""
-    secret: str = ""
+    secret: str = field(default="", kw_only=True)
 
     def __str__(self) -> str:
         name = self.name or self.id

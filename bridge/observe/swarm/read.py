@@ -243,7 +243,7 @@ def _unread(kind: str, raw: Json, error: Exception) -> Unread:
 
     own, name = text("ID"), text("Spec", "Name")
     why = str(error) if isinstance(error, NewerLayout) else type(error).__name__
-    return Unread(kind, own, name, text("ServiceID"), why, text("Spec", "Labels", SECRET))
+    return Unread(kind, own, name, text("ServiceID"), why, secret=text("Spec", "Labels", SECRET))
 
 
 def _text(value: Any) -> str:
