@@ -113,6 +113,7 @@ def test_without_revoke_the_former_certificate_is_shown_as_valid(lab: Lab, pki: 
 
 def test_a_mistake_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> None:
     _role(lab, pki, "leased", generate_lease=True)
+    _role(lab, pki, "fixed", not_after="2099-01-01T00:00:00Z")
     _role(lab, pki, "unstored", no_store=True)
     lab.vault.put(f"sys/mounts/{pki}-empty", type="pki")
     _role(lab, f"{pki}-empty", "web")
@@ -121,6 +122,7 @@ def test_a_mistake_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> Non
         "mount": (_section("nothing"), "nothing is mounted at nothing/"),
         "issuer": (_section(f"{pki}-empty"), "no default issuer"),
         "leased": (_section(pki, role="leased"), "generate_lease=false"),
+        "fixed": (_section(pki, role="fixed"), "a new one gains nothing"),
         "long": (_section(pki, ttl="60h"), "give the role a new issuer, or lower `ttl`"),
     }
     issued = {

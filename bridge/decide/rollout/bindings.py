@@ -147,7 +147,7 @@ def _bind(
         return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
     if hold := _obstacle(binding, wanted, swarm):
         return replace(binding, hold=hold)
-    if ids == {wanted.id} and not (files.changes and apply_fields):
+    if ids == {wanted.id} and not ((files.changes and apply_fields) or _is_partial(files, wanted)):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _forward(binding, wanted, swarm, alone=suspect is not None)
 
@@ -161,6 +161,14 @@ def _forward(binding: Binding, wanted: SecretVersion, swarm: SwarmView, *, alone
     swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.files)
     ends = _templating_ends(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=ends)
+
+
+def _is_partial(files: Files, version: SecretVersion) -> bool:
+    """Return whether a target is without the file of a version's ``files`` that it should have."""
+    has = {ref.target: ref.file for ref in files.references if ref.secret_id == version.id}
+    return bool(version.file) and not (
+        files.needs.items() <= has.items() or _lacking(files, version)
+    )
 
 
 def _lacking(files: Files, version: SecretVersion) -> str:

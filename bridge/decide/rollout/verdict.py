@@ -218,18 +218,29 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
     for version in rollout.versions:
         mark = version.asides.get(rollout.service.id)
         if mark and mark.by == By.OPERATOR and version.id not in previous:
-            records.release(rollout, version)
+            for each in (version, *_skipped_for(version, rollout)):
+                records.release(rollout, each)
             rollout.reverted.add(version.secret)
     for change in _left(rollout):
         left, binding = change.version, rollout.bindings[change.version.secret]
         now, target = binding.current, binding.target
         ended = now and now.id in target.ended
         newer = now and now in target.mirrors and left.order < now.order
-        if left.id in previous and not (ended or newer or change.record.repairs):
+        had = [version for version in target.mirrors if version.id in previous]
+        rejected = left in had or any(left in _skipped_for(version, rollout) for version in had)
+        if rejected and not (ended or newer or change.record.repairs):
             why = "an operator rolled the service back"
             records.quarantine(rollout, left, By.OPERATOR, why)
             rollout.hold(binding.held(Reason.SET_ASIDE, f"{left.docker_name}: {why}"))
             rollout.reverted.add(left.secret)
+
+
+def _skipped_for(version: SecretVersion, rollout: ServiceRollout) -> list[SecretVersion]:
+    """Return the later versions for which the service kept the Docker secrets of a version."""
+    kept = {file.id for file in version.files.values()}
+    others = rollout.bindings[version.secret].target.mirrors
+    same = ((v, v.records.get(rollout.service.id)) for v in others if v.unchanged & kept)
+    return [other for other, record in same if record and record.skipped]
 
 
 def _left(rollout: ServiceRollout) -> list[SecretChange]:

@@ -84,7 +84,7 @@ def _as_configured(target: Target, known: Context) -> Target:
         hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.mistake)
         return replace(target, create=None, hold=hold)
     if known.rollout.skips_unchanged and isinstance(create, CreateSecret):
-        needed = (m for m in target.own if m.id in swarm.needed_ids and not m.leased)
+        needed = (m for m in target.mirrors if m.id in swarm.needed_ids and not m.leased)
         keepable = tuple(m.id for m in needed if m.shape == secret.content.shape)
         return replace(target, create=replace(create, keepable=keepable))
     return target

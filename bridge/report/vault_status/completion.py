@@ -84,7 +84,8 @@ def _replaced_value(
 
 def _same_bytes(complete: SecretVersion, mirrors: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the Docker secrets with the same content; each names an earlier one."""
-    same = {complete.id}
+    kept = (m for m in mirrors if all(f.id in complete.unchanged for f in m.files.values()))
+    same = {complete.id, *(m.id for m in kept)}
     for mirror in mirrors:
         if mirror.identity == complete.identity or {mirror.id, mirror.same} & same:
             same |= {mirror.id, mirror.same} - {""}
@@ -98,6 +99,7 @@ def _is_retired(mirror: SecretVersion, complete: SecretVersion, swarm: SwarmView
     if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:
         return False
     if mirror.id in swarm.standing_in:  # only its unchanged files are in use
-        return not failed_lately(complete, swarm, swarm.as_of)
+        elsewhere = mirror.identity in swarm.identities_in_use
+        return not (elsewhere or failed_lately(complete, swarm, swarm.as_of))
     never_marked = mirror.outlived or mirror.identity.source != complete.identity.source
     return bool(mirror.unused) or never_marked

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[str, Any]:
-    """Read the role; refuse one whose certificates Vault would revoke with the bridge's token."""
+    """Read the role; refuse one whose certificates cannot be kept valid."""
     role = vault.leases.roles.definition(source, patient=patient)
     if "issuer_ref" not in role:
         message = f"{source.mount}/ is not a PKI engine"
@@ -31,6 +31,12 @@ def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[s
             Reason.VAULT_REFUSED,
             f"the certificates of {source} have leases, which would end with the bridge's login",
             hint="set `generate_lease=false` on the role, or use `leased`",
+        )
+    if role.get("not_after"):
+        raise VaultRefused(
+            Reason.VAULT_REFUSED,
+            f"certificates of {source} expire at {role['not_after']}: a new one gains nothing",
+            hint='set `not_after=""` on the role, and use `ttl`',
         )
     return role
 

@@ -22,6 +22,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Reference
 from bridge.operate.requests import Operator
+from bridge.report.vault_status.projection import project
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench
 from tests.support.fakes.store import secrets_of
@@ -67,6 +68,11 @@ class Shop(Bench):
     def has(self):
         references = secrets_of(self.swarm.service(self.service)["Spec"]["TaskTemplate"])
         return {ref["File"]["Name"]: ref["SecretName"] for ref in references}
+
+    @property
+    def former_value(self):
+        """What Vault is told of the former value; `wait --until unused` goes by it."""
+        return project(self.desired, self.look_at_all(), self.plan).documents["secrets/db"].former
 
     @property
     def holds(self):
@@ -216,3 +222,73 @@ def test_a_skipped_service_does_not_take_the_place_of_an_approval():
     shop.write(user="u2")
     assert Reason.NEEDS_APPROVAL in shop.holds
     assert [shop.swarm.service(other)["Spec"] for other in others] == before
+
+
+def test_a_kept_value_is_not_revocable_after_the_versions_between_are_gone():
+    shop = Shop(skips=True)
+    shop.desired = replace(shop.desired, retain=Retain(1, 0.0))
+    for number in range(3):
+        shop.write(user=f"u{number}")
+    assert (shop.has, shop.former_value) == ({"db": "db_v1"}, "unchanged")
+
+
+def test_a_changed_file_is_revocable_unless_another_secret_still_has_that_version():
+    shop = Shop("user", "password", skips=True)
+    other = shop.swarm.deploy("other", 1, "rollback")
+    shop.configure("user", "password", entries=(FileFields(file="user"),))
+    (secret,) = shop.desired.secrets
+    content, services = Content(format=Format.RAW, field="password"), (Mapping("other"),)
+    twin = replace(secret, name="twin", content=content, services=services)
+    shop.desired = replace(shop.desired, secrets=(secret, twin))
+    shop.write()
+    shop.desired = replace(shop.desired, secrets=(secret,))
+    shop.write(password="p2")
+    assert shop.former_value == "in use"
+    shop.swarm.remove_service(other)
+    shop.seconds_pass(20)
+    assert (shop.has, shop.former_value) == ({"db_user": "db_user_v1"}, "unused")
+
+
+@pytest.mark.parametrize("deployed", ["without it", "hand-made", "the other file"])
+def test_a_service_with_a_wrong_file_gets_the_right_one_at_once(deployed):
+    shop = Shop("user", "password", skips=True)
+    entries = (FileFields("u", file="user"), FileFields("p", file="password"))
+    shop.configure("user", "password", entries=entries)
+    shop.write()
+    old = shop.swarm.create_secret("db_password_v7", Concealed(b"old"), {})
+
+    def deploy(spec):
+        user, password = spec["TaskTemplate"]["ContainerSpec"]["Secrets"]
+        spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = {
+            "without it": [user],
+            "hand-made": [user, password | {"SecretID": old, "SecretName": "db_password_v7"}],
+            "the other file": [user, user | {"File": password["File"]}],
+        }[deployed]
+
+    shop.swarm.edit(shop.service, deploy)
+    shop.cycles_come_to_rest()
+    assert shop.has == {"u": "db_user_v1", "p": "db_password_v1"}
+
+
+def test_a_rollback_by_hand_and_its_reversal_cover_all_skipped_versions():
+    shop = Shop(skips=True)
+    for fields in ({}, {"password": "p2"}, {"user": "u2"}, {"user": "u3"}):
+        shop.write(**fields)
+    shop.swarm.roll_back(shop.service)
+    shop.cycles_come_to_rest()
+    assert shop.has == {"db": "db_v1"}
+    shop.swarm.roll_back(shop.service)
+    shop.cycles_come_to_rest()
+    assert (shop.has, shop.holds) == ({"db": "db_v2"}, {})
+    assert shop.plan.conditions[0].running_version == 4
+
+
+def test_another_path_with_the_same_value_and_back_comes_to_rest():
+    shop = Shop(skips=True)
+    shop.write()
+    shop.vault.write("other", "p1")
+    first = shop.desired
+    moved = replace(first.secrets[0], source=KvPath("", "kv", "other"))
+    for shop.desired in (replace(first, secrets=(moved,)), first):
+        shop.cycles_come_to_rest()
+    assert (shop.has, shop.holds) == ({"db": "db_v1"}, {})
