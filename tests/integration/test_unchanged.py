@@ -57,6 +57,9 @@ def test_a_skipped_service_is_current_and_its_value_is_kept(lab, form):
     assert (status["state"], status["running_version"]) == ("Synced", 4)
     assert {service["version"] for service in status["services"]} == {4}
     assert 1 not in status["unused"]
+    shown = lab.cli("status", lab.name(name))
+    assert f"{lab.name('b')} (kept)" in shown
+    assert f"v4 on {lab.name('b')}: skipped" in shown
     assert kept in lab.json("render")["secrets"].values()
     records = map(json.loads, (lab.folder / "audit.jsonl").read_text().splitlines())
     own = [(r["act"], r["version"]) for r in records if r.get("service") == lab.name("b")]

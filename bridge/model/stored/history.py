@@ -34,13 +34,14 @@ class Attempt:
     """The last rollout of a version to one service. Times are RFC 3339, or empty.
 
     ``started`` is lost once the service has rolled back from a failure. ``untried`` means that the
-    service had no task to prove the version.
+    service had no task to prove the version, ``skipped`` that it had the content already.
     """
 
     started: str
     done: str
     failed: str
     untried: bool = False
+    skipped: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,8 +81,8 @@ class VersionHistory:
         """By service id; the empty id holds a failure that counts for all services."""
         failed = {s: mark.at for s, mark in self.version.asides.items() if mark.by in FAILURES}
         return {s: Attempt("", "", at) for s, at in failed.items()} | {
-            s: Attempt(record.at, record.done, failed.get(s, ""), bool(self.version.untried(s)))
-            for s, record in self.version.records.items()
+            s: Attempt(r.at, r.done, failed.get(s, ""), bool(self.version.untried(s)), r.skipped)
+            for s, r in self.version.records.items()
         }
 
     def setbacks(self) -> Iterator[Setback]:

@@ -79,16 +79,23 @@ def _grid(*titles: str) -> Table:
 def _versions(mirrors: Sequence[SecretVersion], swarm: SwarmView, now: float) -> Table:
     table = _grid("VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING", "USED BY")
     for mirror in mirrors:
-        users = swarm.services_by_secret.get(mirror.id, ())
         table.add_row(
             f"v{mirror.identity.version}",
-            mirror.docker_name,
+            "\n".join(file.name for file in mirror.files.values()),
             mirror.identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(mirror.created, now)} ago",
             standing(mirror),
-            ", ".join(sorted(service.name for service in users)) or "-",
+            ", ".join(_users(mirror, swarm)) or "-",
         )
     return table
+
+
+def _users(mirror: SecretVersion, swarm: SwarmView) -> list[str]:
+    """Return the services that are on a version, or kept one of its files for a later one."""
+    names = {service.name for service in swarm.services_by_secret.get(mirror.id, ())}
+    ids = {file.id for file in mirror.files.values()}
+    kept = {s.name for s in swarm.services if any(ref.docker_id in ids for ref in s.references)}
+    return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
 def standing(mirror: SecretVersion) -> str:
@@ -140,6 +147,8 @@ def _rolls(mirrors: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
 def _result(attempt: Attempt) -> str:
     if attempt.failed:
         return f"failed {attempt.failed}"
+    if attempt.skipped:
+        return f"skipped {attempt.done}, since its files are unchanged"
     took = largest_unit(moment(attempt.done) - moment(attempt.started))
     return f"begun {attempt.started}, " + (f"took {took}" if attempt.done else "not finished")
 
