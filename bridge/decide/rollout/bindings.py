@@ -147,7 +147,7 @@ def _bind(
         return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
     if hold := _obstacle(binding, wanted, swarm):
         return replace(binding, hold=hold)
-    if ids == {wanted.id} and not ((files.changes and apply_fields) or _is_partial(files, wanted)):
+    if ids == {wanted.id} and not _cannot_wait(files, wanted, apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _forward(binding, wanted, swarm, alone=suspect is not None)
 
@@ -163,12 +163,11 @@ def _forward(binding: Binding, wanted: SecretVersion, swarm: SwarmView, *, alone
     return replace(binding, swap=swap, alone=alone, ends=ends)
 
 
-def _is_partial(files: Files, version: SecretVersion) -> bool:
-    """Return whether a target is without the file of a version's ``files`` that it should have."""
+def _cannot_wait(files: Files, version: SecretVersion, apply_fields: bool) -> bool:
+    """Return whether files change at once: on request, or if a target lacks one of ``files``."""
     has = {ref.target: ref.file for ref in files.references if ref.secret_id == version.id}
-    return bool(version.file) and not (
-        files.needs.items() <= has.items() or _lacking(files, version)
-    )
+    partial = version.file and not (files.needs.items() <= has.items() or _lacking(files, version))
+    return bool(partial or (files.changes and apply_fields))
 
 
 def _lacking(files: Files, version: SecretVersion) -> str:

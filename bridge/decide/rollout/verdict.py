@@ -226,13 +226,17 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
         now, target = binding.current, binding.target
         ended = now and now.id in target.ended
         newer = now and now in target.mirrors and left.order < now.order
-        had = [version for version in target.mirrors if version.id in previous]
-        rejected = left in had or any(left in _skipped_for(version, rollout) for version in had)
-        if rejected and not (ended or newer or change.record.repairs):
+        if _was_in(previous, left, rollout) and not (ended or newer or change.record.repairs):
             why = "an operator rolled the service back"
             records.quarantine(rollout, left, By.OPERATOR, why)
             rollout.hold(binding.held(Reason.SET_ASIDE, f"{left.docker_name}: {why}"))
             rollout.reverted.add(left.secret)
+
+
+def _was_in(previous: frozenset[str], version: SecretVersion, rollout: ServiceRollout) -> bool:
+    """Return whether the previous spec had a version, or was kept for it."""
+    had = [v for v in rollout.bindings[version.secret].target.mirrors if v.id in previous]
+    return version in had or any(version in _skipped_for(each, rollout) for each in had)
 
 
 def _skipped_for(version: SecretVersion, rollout: ServiceRollout) -> list[SecretVersion]:
