@@ -19,7 +19,7 @@ HOUSE := tests/house $(CORE)
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-delivery acceptance test-vault test-python test-engines bench docs docs-site lock image clean
+.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-delivery backends test-backends acceptance test-vault test-python test-engines bench docs docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -85,7 +85,15 @@ house: $(STAMP) ## Check the complexity of the code, and the branch coverage of 
 test-delivery: $(STAMP) ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run
 	$(PYTEST) -m "delivery and not acceptance"
 
-acceptance: $(STAMP) ## Run all tests in their long form
+backends: $(STAMP)
+	@sh tests/support/packages.sh backends
+
+# On both servers: only HashiCorp Vault has the LDAP engine built in.
+test-backends: backends ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP and nginx, which it installs
+	$(PYTEST) -m backends tests/backends
+	@$(MAKE) --no-print-directory test-vault ON_VAULT="-m backends tests/backends"
+
+acceptance: backends ## Run all tests in their long form
 	$(BIN)/python -m pytest -m alone
 	$(PYTEST) -m "not alone" --timeout 1800
 
@@ -95,7 +103,7 @@ $(HASHICORP):
 	@echo "Downloading HashiCorp Vault ..."
 	@micromamba create --quiet --yes --prefix $(CURDIR)/.hashicorp --channel conda-forge vault >/dev/null
 
-ON_VAULT ?= tests/contract tests/integration tests/cli
+ON_VAULT ?= tests/backends tests/contract tests/integration tests/cli
 test-vault: export BRIDGE_TEST_VAULT ?= $(CURDIR)/$(HASHICORP)
 test-vault: $(STAMP) $(if $(BRIDGE_TEST_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server
 	$$BRIDGE_TEST_VAULT version
