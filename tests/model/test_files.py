@@ -125,6 +125,17 @@ class Files(Machine):
             assert {service.version for service in condition.services} == {condition.vault_version}
 
 
+def test_a_file_that_a_crash_left_stays_while_vault_is_away():
+    """I9."""
+    model = Files()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1, "skips": True}
+    model.begin(actions=("pause",) * 3, replicas=(1, 1, 1), **settings)
+    model.killed(after=2, done=False)
+    assert model.look().strays
+    model.away(times=2)
+    model.teardown()
+
+
 @pytest.mark.parametrize("seed", range(8))
 def test_a_few_random_examples(seed):
     run(Files, seed, steps=30)

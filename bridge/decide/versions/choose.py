@@ -63,11 +63,10 @@ def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) 
     chosen = tuple(_after_failure(target, known) for target in unlimited)
     missing = many_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
+    held = {target.secret.name for target in chosen if target.hold and not target.create}
+    strays = (r for r in stray_removals(known.instance, known.swarm) if r.secret not in held)  # I9
     decision = Decision(
-        chains=(
-            *one_by_one(*stray_removals(known.instance, known.swarm)),
-            *_creations(chosen, known),
-        ),
+        chains=(*one_by_one(*strays), *_creations(chosen, known)),
         holds=(*([missing] if missing else []), *holds, *not_understood(known.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )
