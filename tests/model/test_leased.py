@@ -275,7 +275,8 @@ class LeasedModel(LeasedMachine):
         self.services_recover()
         if self.pair_is_split():
             assert not self.is_reported_synced("db"), self.plan
-            self.wish("db", "rollback")
+            valid = filter(self.is_valid, self.look().mirrors_of("default", "db"))
+            self.operator.rollback("db", min(m.identity.version for m in valid), "")  # as advised
             self.seconds_pass(60, rest=3)
         for name in LEASED:
             self.rotate(name, "", "")

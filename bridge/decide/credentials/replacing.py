@@ -104,9 +104,10 @@ def _split_pair(
     )
     if stuck:
         command = "resume" if rolled_back(live[0]) else "retry"
+        older = live[-1].identity.version  # without `--to`, a generation that failed is skipped
         message += (
             f": `vault-bridge {command} {name}` moves all services to the newer generation,"
-            f" `vault-bridge rollback {name}` to the older one"
+            f" `vault-bridge rollback {name} --to {older}` to the older one"
         )
     return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=not stuck)
 
