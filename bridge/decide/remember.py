@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, generations_of
-from bridge.decide.credentials.stage import vanished
+from bridge.decide.credentials.stage import lease_ends, vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.admission import FORGOTTEN_AFTER
@@ -61,6 +61,7 @@ def remember(
             if (doubt := second_look_of(t, memory, world.vault))
         },
         vanished=vanished(known),
+        lease_ends=lease_ends(known),
         dates=_dates(known),
         met=_met(known),
     )

@@ -79,7 +79,9 @@ class LeasedModel(LeasedMachine):
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
         assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
-        if mirror.good and not failed:
+        # A pair has no third role: the next rotation takes that of a generation rolled back from.
+        left = any(mark.by == By.OPERATOR for mark in mirror.asides.values())
+        if mirror.good and not failed and not (left and not mirror.leased.lease):
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
@@ -130,6 +132,7 @@ class LeasedModel(LeasedMachine):
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
             if former and own[0].order > former.order:
+                former = former.without_gone(self.look().service_by_id)  # the count starts again
                 marks = {mark.by for mark in former.asides.values() if not former.good}
                 self._failures[name] = self._failures[name] + 1 if marks & FAILURES else 0
                 if marks & {By.FAILURE, By.SERVICE} and name not in self.requested:
@@ -529,3 +532,24 @@ def test_a_service_that_lost_two_credentials_gets_both_in_one_update() -> None:
 def test_the_role_of_a_rollback_target_is_not_rotated():
     """I4: in this run the rollback is damped, so only the open record names the password."""
     run(LeasedModel, 102, steps=40)
+
+
+def test_leases_that_expire_in_outages_are_replaced_each_time(model: LeasedModel) -> None:
+    """The limit of two in an hour is for leases that somebody revokes."""
+    for _ in range(4):
+        model.vault_is_away(70)
+        model.seconds_pass(int(RECOVERY) + ONE_ROLL)
+        assert model.is_reported_synced("db"), model.plan
+    model.teardown()
+
+
+def test_a_hung_rollback_by_hand_keeps_no_service_on_an_expiring_credential() -> None:
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": True, "lags": False, "every": None, "verified": True}
+    model.begin(("rollback", "rollback"), (2, 2), default=20.0, longest=200.0, **settings)
+    model.time_passes(7)
+    model.ill_during_a_rotation("a", 90)
+    model.rolled_back_by_hand("a")
+    model.a_node_dies("n3")
+    model.ill_during_a_rotation("b", 25)
+    model.teardown()

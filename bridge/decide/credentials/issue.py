@@ -7,7 +7,7 @@ from itertools import count
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import asked_in_vault
-from bridge.decide.credentials.stage import Generation, Stage, forced_from
+from bridge.decide.credentials.stage import Generation, Stage, forced_from, has_expired
 from bridge.decide.credentials.usable import failed, is_suspect
 from bridge.decide.versions.target import Target, name_holder
 from bridge.model.cycle.actions import MintGeneration
@@ -53,7 +53,7 @@ def mint(
     document = known.vault.paths.get(secret.source)
     if newest is None and isinstance(document, StaticDocument):
         role, rotate = _first_role(role, document)
-    labels = {SHAPE: secret.content.shape, **_history(newest, reason, known)}
+    labels = {SHAPE: secret.content.shape, **_history(found, reason, known)}
     labels |= _asked(target, newest, reason, known)
     return MintGeneration(
         secret=secret.name,
@@ -117,11 +117,13 @@ def _lasts(generation: Generation, known: Context) -> bool:
     return forced is None or known.now < forced
 
 
-def _history(newest: SecretVersion | None, reason: Reason, known: Context) -> dict[str, str]:
+def _history(found: Sequence[Generation], reason: Reason, known: Context) -> dict[str, str]:
     """Return the labels that count failures and vanished leases from generation to generation."""
+    newest = found[0].mirror if found else None
     if newest is None or newest.leased is None:
         return {}
     labels = {TRIES: str(newest.leased.tries + 1)} if failed(newest) or is_suspect(newest) else {}
     gone = recently_vanished(newest, known)
-    gone += [timestamp(known.now)] if reason == Reason.LEASE_VANISHED else []
+    revoked = any(g.stage == Stage.VANISHED and not has_expired(g.mirror, known) for g in found)
+    gone += [timestamp(known.now)] if reason == Reason.LEASE_VANISHED and revoked else []
     return {**labels, VANISHED: ",".join(gone)} if gone else labels

@@ -17,7 +17,7 @@ from math import inf
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, asks_again, due_of
 from bridge.decide.credentials.issue import VANISHED_WITHIN, mint, recently_vanished
-from bridge.decide.credentials.stage import Generation, Stage, forced_from
+from bridge.decide.credentials.stage import Generation, Stage, forced_from, has_expired
 from bridge.decide.credentials.standby import standby_of
 from bridge.decide.credentials.usable import (
     failed,
@@ -364,7 +364,7 @@ def _after_vanishing(
     what = source.vanished(lost.mirror.docker_name, lost.mirror.leased)
     if source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, what
-    if len(recent) >= MOST_VANISHED:
+    if len(recent) >= MOST_VANISHED and not has_expired(lost.mirror, known):
         since = known.memory.since(newest.id, moment(recent[0]), known.now)
         until = since + VANISHED_WITHIN
         message = f"{what}, for the third time within an hour: is somebody revoking them?"

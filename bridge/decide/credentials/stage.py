@@ -203,6 +203,21 @@ def _state_of(mirror: SecretVersion, known: Context) -> CredentialState:
     return replace(state, unknown=state.unknown or found.unknown)
 
 
+def lease_ends(known: Context) -> dict[str, float]:
+    """Return when each lease expires, or was to when Vault last had it."""
+    views, before = known.vault.generations, known.memory.lease_ends
+    kept = {key: at for key, at in before.items() if key in known.swarm.mirror_by_id}
+    return kept | {key: v.lease.ends for key, v in views.items() if isinstance(v.lease, Life)}
+
+
+def has_expired(mirror: SecretVersion, known: Context) -> bool:
+    """Return whether a lease that is gone had run out by then, as in an outage of Vault."""
+    view, memory = known.vault.generations.get(mirror.id), known.memory
+    ends = view.lease.ends if view and isinstance(view.lease, Life) else None
+    ends = memory.lease_ends.get(mirror.id) if ends is None else ends
+    return ends is not None and ends <= memory.vanished.get(mirror.id, known.now)
+
+
 def vanished(known: Context) -> dict[str, float]:
     """Return when each generation that is gone was first not found, by its Docker secret's id."""
     return {

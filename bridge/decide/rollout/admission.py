@@ -115,7 +115,8 @@ def _lease_unconfirmed(_: _Case, binding: Binding) -> Hold | None:
 def _busy(case: _Case, binding: Binding) -> Hold | None:
     """Let others' updates finish, and Swarm's rollback: its result could not be told from ours.
 
-    A paused update holds nothing: the next version may be its cure.
+    A paused update holds nothing: the next version may be its cure. Nor does an overdue one keep a
+    service on a credential that expires.
     """
     service, rollout = binding.service, case.rollout
     if service.update not in MOVING:
@@ -126,6 +127,8 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
         c.is_intact(service) for c in rollout.status.changes if c.version.is_rolling_to(service.id)
     )
     if (not waits) if by_swarm else ours:
+        return None
+    if not waits and rollout.forces(binding, "somebody else's update of it has not finished"):
         return None
     what = "rolled back by Swarm, which is let finish"
     what = what if by_swarm else "in an update that is not ours"

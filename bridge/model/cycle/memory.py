@@ -96,6 +96,7 @@ class Memory:
         second_looks: What the latest look at Vault did not find any more, by secret's name.
         vanished: When the look began that first found the lease of a generation gone, by the id of
             its Docker secret.
+        lease_ends: When each lease expires by Vault's latest answer that had it, in the same form.
         dates: When an event with a date happened on this process's clock, by the id of what it
             happened to and the date. See ``since``.
         met: When each update of a service was first seen, by the service's id and the engine's time
@@ -110,6 +111,7 @@ class Memory:
     rolls: Mapping[tuple[str, str], tuple[float, ...]] = field(default_factory=dict)
     second_looks: Mapping[str, SecondLook] = field(default_factory=dict)
     vanished: Mapping[str, float] = field(default_factory=dict)
+    lease_ends: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
 
@@ -149,6 +151,7 @@ class Memory:
                 for key, doubt in self.second_looks.items()
             },
             vanished={key: at + by for key, at in self.vanished.items()},
+            lease_ends={key: at + by for key, at in self.lease_ends.items()},
             dates={key: at + by for key, at in self.dates.items()},
             met={key: at + by for key, at in self.met.items()},
         )
