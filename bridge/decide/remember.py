@@ -17,6 +17,7 @@ from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import (
     CreateSecret,
+    MintGeneration,
     RollService,
     TendGeneration,
     action_key,
@@ -32,6 +33,9 @@ _PAUSES = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action is tried for the second time; then twice as long each time."""
 
 LONGEST_BACKOFF = 300.0
+
+LONGEST_IN_OUTAGE = 30.0
+"""Seconds between two requests for a credential: the outage may have cost services theirs."""
 
 _OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
@@ -122,6 +126,8 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     pause = backoff_delay(tries, _PAUSES[outcome.result], LONGEST_BACKOFF)
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
         pause = min(pause, outcome.action.patience)  # a lease does not wait
+    if isinstance(outcome.action, MintGeneration) and outcome.reason in _OUTAGES:
+        pause = min(pause, LONGEST_IN_OUTAGE)
     unknown = outcome.result == Result.UNKNOWN
     passes = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
     secrets, service = concerns(outcome.action)

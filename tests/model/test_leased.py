@@ -74,14 +74,16 @@ class LeasedModel(LeasedMachine):
             return
         own = view.mirrors_of("default", mirror.secret)
         newer = [other for other in own if mirror.identity < other.identity]
+        older = [other for other in own if other.identity < mirror.identity]
         assert mirror.leased.retiring or not mirror.leased.lease
         good_for = max((self.clock() - instant(m.good) / 1e9 for m in newer if m.good), default=0.0)
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
         assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
-        # A pair has no third role: the next rotation takes that of a generation rolled back from.
+        # After an operator's rollback the older one is the rollback target. The newer one gives way
+        # to I14, or to the next generation of a static pair.
         left = any(mark.by == By.OPERATOR for mark in mirror.asides.values())
-        if mirror.good and not failed and not (left and not mirror.leased.lease):
+        if mirror.good and not failed and not (left and any(map(self.is_valid, older))):
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
@@ -552,4 +554,22 @@ def test_a_hung_rollback_by_hand_keeps_no_service_on_an_expiring_credential() ->
     model.rolled_back_by_hand("a")
     model.a_node_dies("n3")
     model.ill_during_a_rotation("b", 25)
+    model.teardown()
+
+
+def test_a_lost_credential_is_replaced_soon_after_a_long_outage(model: LeasedModel) -> None:
+    model.somebody_revokes("mq", 0, custody=False)
+    model.the_database_is_away(140)
+    model.teardown()
+
+
+def test_a_paused_update_keeps_no_failed_generation_from_freeing_its_static_role() -> None:
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": True, "lags": True, "every": None, "verified": True}
+    model.begin(("pause", "pause"), (3, 1), default=20.0, longest=1e5, kind="static", **settings)
+    model.falls_ill("b")
+    model.trouble_with_a_new_one("db", cycles=1, after=1, done=False, killed=False)
+    model.a_long_time_passes(20)
+    model.somebody_revokes("db", 1, custody=True)
+    model.ill_during_a_rotation("a", 10)
     model.teardown()

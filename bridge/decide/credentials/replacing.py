@@ -35,6 +35,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Do, pause_of, way_to_resume
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING, PAUSED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
@@ -117,7 +118,12 @@ def _needed(versions: Sequence[SecretVersion], swarm: SwarmView) -> str:
     ids = {version.id for version in versions}
     if ids & swarm.used_ids:
         return needed_by(versions, swarm) or "it may still be in use"
-    return "it is the rollback target of an open rollout" if ids & swarm.back_ids else ""
+    # A paused update stays so: if it followed a failed generation, nothing else would free a role.
+    paused = (s.returns_to for s in swarm.services if s.update in PAUSED)
+    moving = swarm.before_ids.union(*(s.returns_to for s in swarm.services if s.update in MOVING))
+    sound = {version.id for version in versions if not failed(version)}
+    back = ids & moving or sound & frozenset().union(*paused)
+    return "it is the rollback target of an open rollout" if back else ""
 
 
 def _answer(
