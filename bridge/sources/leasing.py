@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
 from bridge.sources.kind import InUse, Kind, M, NewCredential, Prepared, S
 from bridge.sources.validation import Mistakes, mapping
@@ -43,10 +44,11 @@ class LeasingKind(Kind[S, M]):
 
     def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
         """Return what Vault has issued as a credential. Whoever refuses it must end it."""
+        ttl = {TTL: str(issued.ttl)} if issued.ttl else {}
         return NewCredential(
             issued.fields,
             issued.issued,
-            lease_labels(issued.lease, issued.accessor, source.role_name),
+            lease_labels(issued.lease, issued.accessor, source.role_name) | ttl,
             lambda: vault.leases.let_go(issued.accessor),
         )
 

@@ -299,7 +299,7 @@ class LeasedMachine(Promises):
 
     @step(name=NAMES, default=[20.0, 60.0], longest=[200.0, 1e5])
     def a_role_changes(self, name: str, default: float, longest: float) -> None:
-        """A lease shorter than the role's new TTL looks capped, and may be replaced early."""
+        """A lease may have less than the role's new maximum left, and be replaced early."""
         self.requested.add(name)
         self.troubled(name)
         self.leases.set_role(name, default, longest)

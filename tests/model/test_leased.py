@@ -83,7 +83,10 @@ class LeasedModel(LeasedMachine):
         # After an operator's rollback the older one is the rollback target. The newer one gives way
         # to I14, or to the next generation of a static pair.
         left = any(mark.by == By.OPERATOR for mark in mirror.asides.values())
-        if mirror.good and not failed and not (left and any(map(self.is_valid, older))):
+        gives_way = left and any(map(self.is_valid, older))
+        # A pair has no third user to cure services that crash on the newer generation.
+        cures = not mirror.leased.lease and self.swarm.value(own[0].id) == LATE
+        if mirror.good and not (failed or gives_way or cures):
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
@@ -573,3 +576,13 @@ def test_a_paused_update_keeps_no_failed_generation_from_freeing_its_static_role
     model.somebody_revokes("db", 1, custody=True)
     model.ill_during_a_rotation("a", 10)
     model.teardown()
+
+
+def test_a_longer_ttl_of_the_role_causes_no_rotation() -> None:
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "every": None, "verified": False}
+    model.begin(("pause", "pause"), (1, 1), default=20.0, longest=1e5, **settings)
+    model.seconds_pass(30)
+    model.a_role_changes("db", 60.0, 1e5)
+    model.seconds_pass(30)
+    assert [m.identity.version for m in model.look().mirrors_of("default", "db")] == [1]

@@ -244,9 +244,13 @@ def _hard_end(found: Generation, role: Document | Unreadable | None) -> float | 
 
 
 def _is_capped(mirror: SecretVersion, lease: Life, role: Document | Unreadable | None) -> bool:
-    """Return whether the last renewal gave less than usual: some engines tell no more."""
+    """Return whether the last renewal gave less than usual: some engines tell no more.
+
+    Usual is the lesser of its first TTL and the role's, which may have been changed since.
+    """
     first = mirror.leased.ttl if mirror.leased else 0
-    usual = first or (role.default_ttl if isinstance(role, RoleDocument) else 0.0)
+    default = role.default_ttl if isinstance(role, RoleDocument) else 0.0
+    usual = min(filter(None, (first, default)), default=0.0)
     return lease.renewed and lease.granted < usual * CAPPED
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
@@ -16,7 +15,6 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
-from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
 from bridge.sources.database.checks import check_role
 from bridge.sources.kind import NewCredential, keys_of
@@ -107,14 +105,14 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         return _UNTOLD
 
     def accept(self, vault: Vault, source: Source, issued: Issued) -> NewCredential:
-        """Note the lease's TTL; refuse one that would be replaced before it is ready."""
+        """Refuse a lease that would be replaced before it is ready."""
         made = super().accept(vault, source, issued)
         if not issued.renewable and issued.ttl <= 2 * source.delay:
             made.let_go()
             message = f"leases of {source} last {span(issued.ttl)} and cannot be renewed"
             hint = "give them more than twice `ready_after`"
             raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
-        return replace(made, labels={**made.labels, TTL: str(issued.ttl)})
+        return made
 
     def rules(self, source: LeasedPath) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token. Without Vault the engine is not known."""

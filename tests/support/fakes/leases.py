@@ -321,7 +321,7 @@ class FakeLeases:
         self.history[lease.id] = lease
         self.users[username] = self.passwords.pop() if self.passwords else f"password-{number}"
         fields = {"username": username, "password": self.users[username]}
-        return Issued(lease.id, token.accessor, fields, text_of(now))
+        return Issued(lease.id, token.accessor, fields, text_of(now), ttl=int(ends - now))
 
     def _renew(self, lease_id: str, increment: float | None) -> None:
         self._asked("sys/leases/renew")
