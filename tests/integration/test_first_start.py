@@ -73,8 +73,9 @@ def test_what_init_has_written_mirrors_and_rolls(new: Lab) -> None:
     assert ": written" not in again
     assert len(_secret_ids(lab)) == 1
 
-    with _config(lab).open("a") as stream:
-        stream.write('rollout: {bake: "1s"}\n')
+    written = _config(lab).read_text()
+    assert "\nrollout:\n  on_unchanged: skip" in written
+    _config(lab).write_text(written.replace("#   bake: 30s", "  bake: 1s"))
     lab.cli("sync", "-c", str(_config(lab)))
     assert lab.swarm.read(lab.name("api"), lab.name("db")) == [value]
     lab.cli("check", "-c", str(_config(lab)))

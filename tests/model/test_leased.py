@@ -490,12 +490,15 @@ def test_a_verdict_outlasts_the_crash_that_follows_it(model: LeasedModel) -> Non
         model.killed(after=1, done=True)
 
 
-@pytest.mark.parametrize("command", ["retry", "rollback"])
+@pytest.mark.parametrize("command", ["retry db", "rollback db --to 1"])
 def test_a_split_static_pair_names_the_commands_that_join_it(command: str) -> None:
     model = at_rest(["rollback", "rollback"], kind="static")
     model.ill_during_a_rotation("a", 10)
-    assert f"`vault-bridge {command} db`" in model.cycle().holds[0].message
-    model.wish("db", command)
+    assert f"`vault-bridge {command}`" in model.cycle().holds[0].message
+    if command == "retry db":
+        model.operator.retry("db", "")
+    else:
+        model.operator.rollback("db", 1, "")
     model.seconds_pass(30)
     assert not model.pair_is_split()
 

@@ -102,9 +102,9 @@ class BridgeStack:
             check=False,
         )
         assert done.returncode == 0, done.stderr
-        with config.open("a") as file:
-            file.write("poll: {interval: 500ms}\nretain: {versions: 2, min_age: 0s}\n")
-            file.write("rollout: {bake: 1s, max_in_flight: 3}\n")
+        quick = "\npoll: {interval: 500ms}\nretain: {versions: 2, min_age: 0s}\n"
+        quick += "rollout:\n  bake: 1s\n  max_in_flight: 3\n"
+        config.write_text(config.read_text().replace("\nrollout:\n", quick))
 
     def make_secret_id(self) -> str:
         """Return a fresh secret id, which the bridges may log in with."""

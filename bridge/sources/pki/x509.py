@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
-import ssl
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
@@ -14,7 +14,8 @@ _SEQUENCE, _UTC_TIME, _LONG_FORM = 0x30, 0x17, 0x80
 
 def read_issuer(pem: str) -> IssuerDocument:
     """Raises ``ValueError`` if it is no certificate."""
-    der = ssl.PEM_cert_to_DER_cert(pem.strip())
+    _, _begin, body, _end, _ = pem.strip().split("-----")
+    der = base64.b64decode(body)
     (certificate,) = _sequences(der)
     signed, *_ = _sequences(certificate)
     _algorithm, _issuer, validity, *_ = _sequences(signed)

@@ -22,6 +22,7 @@ FULL = Memory(
     rolls={("s", "a"): (NOW - 4, NOW - 3)},
     second_looks={"db": SecondLook(Reason.PATH_MISSING, NOW - 6)},
     vanished={"i": NOW - 7},
+    lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
 )
