@@ -589,3 +589,15 @@ def test_a_longer_ttl_of_the_role_causes_no_rotation() -> None:
     model.a_role_changes("db", 60.0, 1e5)
     model.seconds_pass(30)
     assert [m.identity.version for m in model.look().mirrors_of("default", "db")] == [1]
+
+
+def test_no_rollback_goes_to_a_replaced_static_password_while_vault_is_away() -> None:
+    model = LeasedModel()
+    settings = {"in_flight": 2, "everybody": True, "lags": True, "every": None, "verified": False}
+    model.begin(("pause", "pause"), (3, 3), default=20.0, longest=120.0, kind="static", **settings)
+    model.ill_during_a_rotation("a", 25)
+    model.the_plain_one_is_rotated()
+    model.the_database_is_away(3)
+    model.ill_during_a_rotation("a", 90)
+    model.vault_is_away(30)
+    model.teardown()

@@ -194,13 +194,21 @@ def _state_of(mirror: SecretVersion, known: Context) -> CredentialState:
     started = memory.since(mirror.id, instant(mirror.identity.created) / 1e9, now)
     if source.ending == Ending.ROTATION:
         looked = asked > memory.met_at(mirror.id, now)
-        return source.state_of(mirror, document, started, looked=looked)
+        state = source.state_of(mirror, document, started, looked=looked)
+        replaced = state.unknown and _is_replaced(mirror, known)
+        return CredentialState(None, over=True) if replaced else state
     looked = asked > memory.since(mirror.id, mirror.created, now)
     state = source.state_of(mirror, document, started, looked=looked)
     found = _looked_up(mirror, known.vault.generations.get(mirror.id))
     if found.lease_gone or (state.life and state.life.ends <= now):
         return CredentialState(None, state.hard_end, over=True)
     return replace(state, unknown=state.unknown or found.unknown)
+
+
+def _is_replaced(mirror: SecretVersion, known: Context) -> bool:
+    """Return whether the swarm has a later password of a static role, which proves its end."""
+    role = mirror.leased.role if mirror.leased else ""
+    return any(map(mirror.made_before, known.swarm.of_static_role(mirror.identity.source, role)))
 
 
 def lease_ends(known: Context) -> dict[str, float]:
