@@ -232,17 +232,14 @@ class Bench:
             before = len(self.swarm.writes)
             if quiet or not second or self._is_due(self.swarm.contents()):
                 self.cycle()
-            rests = self._rests(renewing=True)  # two short leases may never leave a longer gap
-            quiet = quiet + 1 if rests and len(self.swarm.writes) == before else 0
+            quiet = quiet + 1 if self._rests() and len(self.swarm.writes) == before else 0
             if quiet > 3:
                 return
         raise AssertionError(f"it does not come to rest: {self.plan}")
 
-    def _rests(self, *, renewing: bool = False) -> bool:
+    def _rests(self) -> bool:
         """Tell whether the latest plan has nothing to do, to wait for or to try again."""
         plan = self.plan
-        if plan and renewing and not is_written(plan):
-            plan = replace(plan, chains=())
         return bool(plan and plan.finished and not any(hold.until for hold in plan.holds))
 
     def _is_due(self, contents: bytes) -> bool:

@@ -74,19 +74,12 @@ class LeasedModel(LeasedMachine):
             return
         own = view.mirrors_of("default", mirror.secret)
         newer = [other for other in own if mirror.identity < other.identity]
-        older = [other for other in own if other.identity < mirror.identity]
         assert mirror.leased.retiring or not mirror.leased.lease
         good_for = max((self.clock() - instant(m.good) / 1e9 for m in newer if m.good), default=0.0)
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
         assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
-        # After an operator's rollback the older one is the rollback target. The newer one gives way
-        # to I14, or to the next generation of a static pair.
-        left = any(mark.by == By.OPERATOR for mark in mirror.asides.values())
-        gives_way = left and any(map(self.is_valid, older))
-        # A pair has no third user to cure services that crash on the newer generation.
-        cures = not mirror.leased.lease and self.swarm.value(own[0].id) == LATE
-        if mirror.good and not (failed or gives_way or cures):
+        if mirror.good and not failed:
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
@@ -137,7 +130,6 @@ class LeasedModel(LeasedMachine):
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
             if former and own[0].order > former.order:
-                former = former.without_gone(self.look().service_by_id)  # the count starts again
                 marks = {mark.by for mark in former.asides.values() if not former.good}
                 self._failures[name] = self._failures[name] + 1 if marks & FAILURES else 0
                 if marks & {By.FAILURE, By.SERVICE} and name not in self.requested:
