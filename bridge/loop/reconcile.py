@@ -183,12 +183,13 @@ class Reconciler:
         """Return what a cycle would do, and change nothing.
 
         Args:
-            pause: Waits so many seconds before a second look if something seems to be gone.
+            pause: Waits so many seconds before a second look, if something seems to be gone or
+                changed while it was read.
         """
         self._follow_the_clock()
         world, asked = self._watch.look(vault=True)
         planned = decide(asked, world, self._memory, self._clock())
-        if planned.doubtful:
+        if planned.doubtful or world.swarm.torn:
             self._remember(asked, world, ())
             pause(SECOND_LOOK)
             world, asked = self._watch.look(vault=True)

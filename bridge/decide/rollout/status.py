@@ -49,10 +49,15 @@ def assess(service: Service, bindings: Mapping[str, Binding], context: Context) 
 
 
 def _unknown(rollout: ServiceRollout) -> RolloutStatus:
-    """Conclude nothing from an inconsistent read, and keep the place in flight."""
+    """Conclude nothing from an inconsistent read, and keep the place in flight.
+
+    A quarantine is stored, and so is reported all the same, unless a move is due.
+    """
     message, now = f"{rollout.service.name} changed while it was looked at", rollout.context.now
     for binding in rollout.bindings.values():
         rollout.hold(binding.held(Reason.LOOKING_AGAIN, message, waits=True, until=now))
+        if not binding.swap:
+            conditions.report_quarantine(rollout, binding)
     forward = any(not rollout.bindings[change.secret].back for change in rollout.status.changes)
     return replace(rollout.status, in_flight=forward)
 

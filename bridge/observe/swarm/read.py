@@ -43,6 +43,7 @@ from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
 _DEFAULT_MONITOR = 5.0
+_MOST_READS = 3
 _WANTED = frozenset(("ready", "running"))
 
 Json = Mapping[str, Any]
@@ -52,10 +53,16 @@ _T = TypeVar("_T")
 def look_at_swarm(swarm: Swarm, instance: str, now: float) -> SwarmView:
     """Return services, tasks, secrets, nodes and the state config as one view: see ``see_swarm``.
 
+    An inconsistent read is repeated, since a command has no next cycle to correct its answer.
+
     Raises:
         SwarmUnreachable: The swarm gives no usable answer; a partial look counts as none.
     """
-    return see_swarm(swarm, instance, now).by_version
+    for _ in range(_MOST_READS):
+        seen = see_swarm(swarm, instance, now)
+        if not seen.view.torn:
+            break
+    return seen.by_version
 
 
 def see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:

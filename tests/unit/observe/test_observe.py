@@ -15,7 +15,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Document, Life, Unreadable
 from bridge.model.versions.labels import labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.observe.swarm.read import look_at_swarm
+from bridge.observe.swarm.read import look_at_swarm, see_swarm
 from bridge.observe.vault.cache import MOST_HUNG
 from bridge.observe.vault.read import look_at_generation, look_at_vault, read_life
 from bridge.servers.swarm import Swarm
@@ -124,9 +124,23 @@ def test_a_service_that_only_one_of_the_two_lists_has_may_be_there() -> None:
     swarm = Passing(Clock())
     former = swarm.deploy("former", 1, "pause")
     stays = swarm.deploy("stays", 1, "pause")
-    view = look_at_swarm(cast("Swarm", swarm), "default", NOW)
+    view = see_swarm(cast("Swarm", swarm), "default", NOW).view
     assert {service.id: service.torn for service in view.services} == {former: True, stays: False}
     assert view.unclear == {s["ID"] for s in swarm.services()} - {stays}
+
+
+@pytest.mark.parametrize(("changes", "torn"), [(1, False), (2, False), (100, True)])
+def test_a_command_repeats_an_inconsistent_read_but_not_for_ever(changes, torn):
+    swarm = FakeSwarm(Clock())
+    api, tasks, left = swarm.deploy("api", 1, "pause"), swarm.tasks, iter(range(changes))
+
+    def changing(*ids):
+        if next(left, None) is not None:
+            swarm.edit(api, lambda spec: None)
+        return tasks(*ids)
+
+    swarm.tasks = changing
+    assert look_at_swarm(swarm, "default", NOW).torn == torn
 
 
 @pytest.mark.parametrize(

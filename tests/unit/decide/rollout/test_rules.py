@@ -94,6 +94,13 @@ def test_the_plan_carries_the_phase(phase, first, second, on, service, in_flight
     assert (plan.rollouts["api"].phase, plan.rollouts["api"].in_flight) == (phase, in_flight)
 
 
+@pytest.mark.parametrize(("by", "state"), [(By.FAILURE, State.DEGRADED), (By.OPERATOR, State.HELD)])
+def test_an_inconsistent_read_does_not_hide_a_quarantine(by, state):
+    secrets, api = versions("db", GOOD, aside(by)), service_of("api", "db_v1", torn=True)
+    plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api]))
+    assert (plan.conditions[0].state, sent(plan)) == (state, [])
+
+
 def suspected_by_api(first=GOOD, second=(), on="db_v1", **api):
     services = [service_of("api", on, **api), service_of("web", "db_v1")]
     return world_of(document(2), versions("db", first, aside(By.SUSPECT) | dict(second)), services)
