@@ -77,7 +77,9 @@ def _not_kept(
     free: Sequence[SecretVersion], alive: Sequence[SecretVersion], target: Target, swarm: SwarmView
 ) -> frozenset[str]:
     over = frozenset(m.id for m in free if _is_over(m, alive, target, swarm))
-    return over | _surplus([m for m in free if m in alive and m.id not in over], target)
+    surplus = _surplus([m for m in free if m in alive and m.id not in over], target)
+    last_good = [m.id for m in alive if m.good and m in target.mirrors][:1]  # I4 comes first
+    return over | surplus.difference(last_good)
 
 
 def _surplus(spare: Iterable[SecretVersion], target: Target) -> frozenset[str]:
