@@ -112,7 +112,7 @@ def failed(mirror: SecretVersion) -> bool:
 
 def failed_for(mirror: SecretVersion) -> set[str]:
     """Return the ids of the services that failed on it and get no further try; empty id for all."""
-    return {place for place, mark in mirror.asides.items() if mark.by in (By.FAILURE, By.SERVICE)}
+    return set(mirror.quarantines(By.FAILURE, By.SERVICE))
 
 
 def failures_of(mirror: SecretVersion) -> list[Quarantine]:
@@ -122,12 +122,12 @@ def failures_of(mirror: SecretVersion) -> list[Quarantine]:
 
 def is_suspect(mirror: SecretVersion) -> bool:
     """Return whether a generation failed together with a version of another secret."""
-    return any(mark.by == By.SUSPECT for mark in mirror.asides.values())
+    return bool(mirror.quarantines(By.SUSPECT))
 
 
 def rolled_back(mirror: SecretVersion) -> bool:
     """Return whether an operator has set a generation aside, for any service."""
-    return any(mark.by == By.OPERATOR for mark in mirror.asides.values())
+    return bool(mirror.quarantines(By.OPERATOR))
 
 
 def usable_of(found: Iterable[Generation]) -> list[Generation]:

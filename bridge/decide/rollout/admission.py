@@ -12,7 +12,7 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.records import latest_block, quarantines, surroundings
+from bridge.decide.rollout.records import latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.backoff import backoff_delay
@@ -142,7 +142,7 @@ def _failed_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     if version is None:
         return None
     where = case.failing.get(version.id)
-    for place, why in quarantines(version, By.FAILURE).items():
+    for place, why in version.quarantines(By.FAILURE).items():
         other = swarm.service_by_id.get(place)
         if place != binding.service.id and (other or any(place == u.id for u in swarm.unread)):
             where = (other.name if other else "another service") + (f" ({why})" if why else "")
@@ -156,7 +156,7 @@ def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     version = binding.candidate
     if version is None or binding.alone or binding.urgent:
         return None
-    for other in map(case.others.get, quarantines(version, By.SUSPECT)):
+    for other in map(case.others.get, version.quarantines(By.SUSPECT)):
         if other and other is not case.rollout and _can_try(case, other, version):
             message = f"{version.docker_name} is first tried alone on {other.service.name}"
             return binding.held(Reason.TRIED_ALONE, f"{message}, which failed on it", waits=True)

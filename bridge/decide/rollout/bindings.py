@@ -67,8 +67,8 @@ class Binding:
     @property
     def lost(self) -> bool:
         """Whether the file was taken away, as by a stack deploy, and not by a rollback."""
-        service_id = self.service.id
-        had = (v.rolled(service_id) and not v.aside_for(service_id) for v in self.target.own)
+        service_id, own = self.service.id, self.target.own
+        had = (v.rolled(service_id) and not v.is_quarantined_for(service_id) for v in own)
         return not self.files.references and any(had)
 
     @property

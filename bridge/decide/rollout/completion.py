@@ -43,7 +43,7 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def _has_run(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     ran = version.rolled(service.id) or service.desired_tasks > 0
-    return ran and not version.untried(service.id)
+    return ran and not version.is_untried_by(service.id)
 
 
 def commands_over(

@@ -11,11 +11,11 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.rollout.records import reverted_fields
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import NoteState
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
@@ -32,10 +32,7 @@ def fields_asked(targets: Sequence[Target], context: Context) -> dict[str, str]:
 def _refusal(target: Target, swarm: SwarmView) -> str:
     for version in target.mirrors:
         for service in swarm.services_by_secret.get(version.id, ()):
-            record = version.open_record(service.id)
-            sent = record and SecretChange(version, record).was_sent(service)
-            fields_only = record and record.before_ids == {version.id}
-            if sent and fields_only and service.update in ROLLED_BACK:
+            if reverted_fields(version, service):
                 return f"the update of {service.name} was rolled back ({service.update_message})"
     return ""
 

@@ -12,7 +12,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unstarted import Hindrance
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate
-from bridge.model.cycle.rollout import SecretChange
+from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
 from bridge.model.stored.secret_version import SecretVersion
@@ -169,9 +169,12 @@ def surroundings(rollout: ServiceRollout) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def quarantines(version: SecretVersion, by: By) -> dict[str, str]:
-    """Return why single services have quarantined a version with one verdict, by their ids."""
-    return {place: mark.why for place, mark in version.asides.items() if place and mark.by == by}
+def reverted_fields(version: SecretVersion, service: Service) -> bool:
+    """Return whether an update that changed only file fields was rolled back."""
+    record = version.open_record(service.id)
+    if record is None or record.before_ids != {version.id}:
+        return False
+    return service.update in ROLLED_BACK and SecretChange(version, record).was_sent(service)
 
 
 def changed_at(service: Service, mirrors: Iterable[SecretVersion]) -> float | None:

@@ -55,7 +55,7 @@ def _in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]
 
 def _is_concerned(rollout: ServiceRollout) -> bool:
     return any(
-        b.swap or (b.wanted and not (b.wanted.good or b.wanted.untried(rollout.service.id)))
+        b.swap or (b.wanted and not (b.wanted.good or b.wanted.is_untried_by(rollout.service.id)))
         for b in rollout.bindings.values()
     )
 
@@ -126,7 +126,7 @@ def _update(rollout: ServiceRollout) -> Chain:
 def _reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     ready = rollout.ready
     if rollout.rolls_back:
-        blocked = any(b.current and b.current.block_for(rollout.service.id) for b in ready)
+        blocked = any(b.current and b.current.is_blocked_for(rollout.service.id) for b in ready)
         what = "cannot be started" if blocked else "is set aside"
         return Reason.GOING_BACK, f"what it was rolled to {what}: {ready[0].back}"
     if ready[0].alone:

@@ -88,7 +88,7 @@ def _has_passed(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if rollout.reruns or is_own(service, rollout.context):
         return True
-    if service.torn or version.is_rolling_to(service.id) or version.aside_for(service.id):
+    if service.torn or version.is_rolling_to(service.id) or version.is_quarantined_for(service.id):
         return False
     if version.id in service.secret_ids:
         return rollout.baked or (version.rolled(service.id) and not rollout.unhealthy)

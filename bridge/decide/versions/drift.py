@@ -18,7 +18,7 @@ def left_by_hand(
     """
     found: dict[str, list[str]] = {}
     for place in sorted({place for mirror in mirrors for place in mirror.about}):
-        newest = next((mirror for mirror in mirrors if not mirror.aside_for(place)), None)
+        newest = next((m for m in mirrors if not m.is_quarantined_for(place)), None)
         service = swarm.service_by_id.get(place)
         if newest and service and newest.rolled(place) and newest.id not in service.secret_ids:
             found.setdefault(newest.id, []).append(place)

@@ -17,16 +17,13 @@ from collections.abc import Iterable
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, UNFINISHED, Service, Task
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
 from bridge.model.versions.source import Ending
 
 
 def fails_after_all(service: Service, mirror: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether a service whose roll to a version is done fails on it since then."""
-    record = mirror.records.get(service.id)
-    if record is None or not record.done:
-        return False
-    return _fails_since(moment(record.done), service, mirror, swarm, now)
+    done = mirror.rolled_at(service.id)
+    return done is not None and _fails_since(done, service, mirror, swarm, now)
 
 
 def _fails_since(
@@ -71,7 +68,7 @@ def is_stuck(
     users = swarm.services_by_secret.get(mirror.id, ())
     return any(
         fails_after_all(service, mirror, swarm, now)
-        if service.id in mirror.records
+        if mirror.rolled(service.id) or mirror.is_rolling_to(service.id)
         else mirror.identity.source.ending != Ending.ROTATION
         and _fails_since(0.0, service, mirror, swarm, now)
         for service in users

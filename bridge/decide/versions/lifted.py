@@ -11,7 +11,7 @@ _LIFTS = {Do.RETRY: FAILURES, Do.RESUME: frozenset({By.OPERATOR})}
 
 def by_operator(mirror: SecretVersion) -> frozenset[str]:
     """Return the ids of the services for which an operator has set a version aside."""
-    return frozenset(place for place, mark in mirror.asides.items() if mark.by == By.OPERATOR)
+    return frozenset(mirror.quarantines(By.OPERATOR))
 
 
 def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
@@ -24,5 +24,5 @@ def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
     if do not in _LIFTS:
         return frozenset()
     if mirror.rolled_back and (do == Do.RESUME or mirror.has_failed):
-        return frozenset(mirror.asides)  # 2
-    return frozenset(place for place, mark in mirror.asides.items() if mark.by in _LIFTS[do])  # 1
+        return mirror.quarantined_for  # 2
+    return frozenset(mirror.quarantines(*_LIFTS[do]))  # 1

@@ -32,7 +32,9 @@ def last_usable(own: Iterable[SecretVersion], source: Source) -> frozenset[str]:
     own = sorted(own, key=lambda mirror: mirror.identity.source != source or mirror.outlived)
     usable = [mirror for mirror in own if not (mirror.leased and mirror.leased.over)]
     places = {"", *(place for mirror in usable for place in mirror.quarantined_for)}
-    newest = (next((m for m in usable if not m.aside_for(place)), None) for place in places)
+    newest = (
+        next((m for m in usable if not m.is_quarantined_for(place)), None) for place in places
+    )
     return frozenset(mirror.id for mirror in newest if mirror)
 
 

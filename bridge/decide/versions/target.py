@@ -18,7 +18,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.parts import is_part, part_names
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
@@ -107,14 +107,14 @@ class Target:
            ``retry`` it would try each of them on its way back.
         """
         chosen = self.chosen
-        failed_on_chosen = chosen is not None and _has_failed(chosen, service_id)
+        failed_on_chosen = chosen is not None and chosen.is_quarantined_for(service_id, *FAILURES)
         again = self.before_rollback(service_id) if failed_on_chosen else None
         failed, last = False, None
         for mirror in self.mirrors:
             if mirror == again:  # 1
                 return mirror
-            failed = failed or _has_failed(mirror, service_id)
-            if mirror.aside_for(service_id) or mirror.id in self.ended:
+            failed = failed or mirror.is_quarantined_for(service_id, *FAILURES)
+            if mirror.is_quarantined_for(service_id) or mirror.id in self.ended:
                 continue
             if not failed or mirror.is_sound_for(service_id):  # 2
                 return mirror
@@ -124,26 +124,16 @@ class Target:
     def before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version on which a service was well until an operator's latest rollback."""
         for mirror in self.rolled_back:
-            usable = mirror.id not in self.ended and service_id not in mirror.asides
+            usable = mirror.id not in self.ended and service_id not in mirror.quarantined_for
             if usable and mirror.has_baked(service_id):
                 return mirror
         return None
 
     def suspect_for(self, service_id: str) -> SecretVersion | None:
-        """Return the newest version if it is a suspect that has yet to be tried alone on a service.
-
-        Also one whose trial was written down and never begun.
-        """
+        """Return the newest version if it is a suspect that a service has yet to try alone."""
         newest = self.mirrors[0] if self.mirrors else None
-        mark = newest.aside_for(service_id) if newest else None
-        if newest is None or mark is None or mark.by != By.SUSPECT or newest.id in self.ended:
-            return None
-        return newest if not mark.tried or newest.open_record(service_id) else None
-
-
-def _has_failed(mirror: SecretVersion, service_id: str) -> bool:
-    mark = mirror.aside_for(service_id)
-    return mark is not None and mark.by in FAILURES
+        due = newest and newest.id not in self.ended and newest.has_a_try_left(service_id)
+        return newest if due else None
 
 
 def find_target(

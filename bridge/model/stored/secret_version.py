@@ -184,7 +184,7 @@ class SecretVersion:
     @property
     def failed_services(self) -> list[str]:
         """Ids of the services whose failure is its fault alone; an empty id stands for all."""
-        return [service for service, mark in self.asides.items() if mark.by == By.FAILURE]
+        return list(self.quarantines(By.FAILURE))
 
     @property
     def outlived(self) -> bool:
@@ -201,7 +201,7 @@ class SecretVersion:
         """
         if self.failed and not self.good:
             return True
-        return any(mark.by in FAILURES for mark in self.asides.values())
+        return bool(self.quarantines(*FAILURES))
 
     def _dates(self) -> frozenset[float]:
         texts = [self.identity.created, self.good, *(mark.at for mark in self.asides.values())]
@@ -219,14 +219,34 @@ class SecretVersion:
         """Return whether Vault made it before another mirror, whatever their numbers."""
         return instant(self.identity.created) < instant(other.identity.created)
 
+    def quarantines(self, *causes: By) -> dict[str, str]:
+        """Return why it is set aside for any of some causes, by service id; empty id for all."""
+        return {place: mark.why for place, mark in self.asides.items() if mark.by in causes}
+
+    def is_quarantined_for(self, service_id: str, *causes: By) -> bool:
+        """Return whether a service may not have it; for one of the causes, if any are given."""
+        mark = self.aside_for(service_id)
+        return mark is not None and (not causes or mark.by in causes)
+
+    def has_a_try_left(self, service_id: str) -> bool:
+        """Return whether it is a suspect whose try alone on a service is to come, or is open."""
+        mark = self.aside_for(service_id)
+        if mark is None or mark.by != By.SUSPECT:
+            return False
+        return not mark.tried or self.is_rolling_to(service_id)
+
     def is_rolling_to(self, service_id: str) -> bool:
         """Return whether its rollout to a service has started and is not done."""
         return self.open_record(service_id) is not None
 
     def rolled(self, service_id: str) -> bool:
         """Return whether a roll of the service to it is done, with or without a task."""
+        return self.rolled_at(service_id) is not None
+
+    def rolled_at(self, service_id: str) -> float | None:
+        """Return when a service's rollout to it was done; None if it is not."""
         record = self.records.get(service_id)
-        return bool(record and record.done)
+        return moment(record.done) if record and record.done else None
 
     def untried(self, service_id: str) -> RollRecord | None:
         """Return the record of a service's roll that ended without a task to prove the version.
@@ -234,6 +254,10 @@ class SecretVersion:
         None where the version is good: then others have proved it.
         """
         return None if self.good else self.never_run_by(service_id)
+
+    def is_untried_by(self, service_id: str) -> bool:
+        """Return whether a service got it without a task, and nobody else has proved it."""
+        return self.untried(service_id) is not None
 
     def never_run_by(self, service_id: str) -> RollRecord | None:
         """Return the record of a service's roll that ended without a task, until it has some."""
@@ -271,6 +295,10 @@ class SecretVersion:
         """Return the mark of a blocked roll of a service, unless it is being tried again."""
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
+
+    def is_blocked_for(self, service_id: str) -> bool:
+        """Return whether a service's rollout to it is blocked, and not being tried again."""
+        return self.block_for(service_id) is not None
 
     def open_record(self, service_id: str) -> RollRecord | None:
         """Return the record of a service's roll that was begun and is not done."""

@@ -1,0 +1,30 @@
+"""Outside the model, only a few rules read the stored marks."""
+
+import ast
+
+from tests.house.source import modules
+
+RAW = {"asides", "aside_for", "block_for", "open_record", "unproven_record", "never_run_by"}
+RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried"}  # elsewhere they mean other things
+READERS = {
+    "credentials/usable.py",
+    "rollout/admission.py",
+    "rollout/conditions.py",
+    "rollout/records.py",
+    "rollout/rollback.py",
+    "rollout/status.py",
+    "rollout/verdict.py",
+    "versions/operators.py",
+}
+
+
+def test_other_modules_ask_the_version_or_the_rollout_status():
+    found = {
+        str(module.path).removeprefix("bridge/decide/")
+        for module in modules()
+        if module.path.parts[1] != "model"
+        for node in ast.walk(module.tree)
+        if isinstance(node, ast.Attribute)
+        and node.attr in (RAW_IN_DECIDE if module.path.parts[1] == "decide" else RAW)
+    }
+    assert found == READERS
