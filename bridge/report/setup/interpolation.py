@@ -46,6 +46,10 @@ def _value(expression: str, environ: Mapping[str, str], unset: Callable[[str], s
     if value or (value is not None and ":" not in operator):
         return value
     if "-" in operator:
+        if unset and "${" in default:
+            raise ValueError(
+                f"Docker replaces no variable inside the default of ${name}: export it"
+            )
         return default
     if operator and not unset:
         raise ValueError(f"the required variable {name} has no value")

@@ -133,6 +133,7 @@ def test_what_a_second_file_adds_and_drops(convert):
     [
         (named("${SITE}_pw_v1"), r"secrets.k0: no value for \$SITE"),
         (named("pw_${SERVER}"), r"no value for \$SERVER"),
+        (named("${X:-${Y}_c}"), r"no variable inside the default of \$X"),
         (named("pw_${A"), "cannot read this"),
         (named("p w"), "cannot be the name"),
         (using("other"), "'other' is not declared"),
