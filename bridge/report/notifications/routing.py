@@ -23,6 +23,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from bridge.model.configuration.notification import Message, Receiver, Topic
+from bridge.model.swarm.view import grouped
 from bridge.report.notifications.messages import happened, recovered, troubled
 from bridge.report.notifications.problems import (
     SWARM_AWAY,
@@ -159,7 +160,8 @@ def _tell_troubles(
     messages: list[Message] = []
     at = facts.at
     told, sent = set(state.told), dict(state.sent)
-    for (event, cause), group in _by_cause(state.since.keys() - state.told).items():
+    untold = sorted(state.since.keys() - state.told)
+    for (event, cause), group in grouped(((t.place.event, t.cause), t) for t in untold).items():
         if event not in receiver.events or not any(_is_due(receiver, state, t, at) for t in group):
             continue
         if group[0].whole and any(t.cause == cause for t in state.told & state.since.keys()):
@@ -173,13 +175,6 @@ def _tell_troubles(
         told.update(group)
         sent[event, cause] = at
     return messages, replace(state, told=frozenset(told), sent=sent)
-
-
-def _by_cause(troubles: Iterable[Problem]) -> dict[_Group, list[Problem]]:
-    found: dict[_Group, list[Problem]] = {}
-    for trouble in sorted(troubles):
-        found.setdefault((trouble.place.event, trouble.cause), []).append(trouble)
-    return found
 
 
 def _is_due(receiver: Receiver, state: ReceiverState, trouble: Problem, at: float) -> bool:
@@ -214,9 +209,7 @@ def _unresolved(receiver: Receiver, state: ReceiverState) -> set[Place]:
 
 def _recovered(receiver: Receiver, state: ReceiverState, at: float) -> dict[Place, tuple[str, ...]]:
     """Return what to report as well again, with what was wrong."""
-    former: dict[Place, list[Problem]] = {}
-    for trouble in sorted(state.told):
-        former.setdefault(trouble.place, []).append(trouble)
+    former = grouped((trouble.place, trouble) for trouble in sorted(state.told))
     go_on = {(trouble.place.event, trouble.cause) for trouble in state.since}
     causes: dict[Place, tuple[str, ...]] = {}
     for place, since in sorted(state.over.items()):
@@ -233,9 +226,7 @@ def _tell_happenings(
     messages: list[Message] = []
     waiting: list[Happening] = []
     sent = dict(state.sent)
-    groups: dict[_Group, list[Happening]] = {}
-    for happening in state.happened:
-        groups.setdefault((happening.event, happening.cause), []).append(happening)
+    groups = grouped(((each.event, each.cause), each) for each in state.happened)
     for (event, cause), group in groups.items():
         if _is_too_soon(receiver, sent, (event, cause), facts.at):
             waiting += group

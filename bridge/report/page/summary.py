@@ -168,7 +168,4 @@ def facts(known: Known) -> Iterator[Fact]:
 
 def causes(rows: Iterable[Row]) -> dict[str, int]:
     """Return how many rows have each reason, the most frequent first, if several have the same."""
-    found: dict[str, int] = {}
-    for row in rows:
-        found[row.reason] = found.get(row.reason, 0) + 1
-    return dict(sorted(found.items(), key=lambda pair: -pair[1]))
+    return dict(Counter(row.reason for row in rows).most_common())

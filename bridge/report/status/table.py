@@ -13,6 +13,7 @@ from rich.text import Text
 
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
@@ -292,9 +293,8 @@ def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str
     What several secrets have in common, such as an outage, is one message. If a service waits for
     the same reason as its secret, only the message of the secret is returned.
     """
-    found: dict[tuple[str, Reason, State], list[_Message]] = {}
-    for message in chain(*map(_messages, conditions), _held(conditions, holds)):
-        found.setdefault(message.cause, []).append(message)
+    messages = chain(*map(_messages, conditions), _held(conditions, holds))
+    found = grouped((message.cause, message) for message in messages)
     for (text, reason, state), alike in found.items():
         between = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], between)}: {text} ({reason})"
@@ -327,13 +327,9 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     own = bool(condition.message) and condition.message not in of_services
     if own:
         yield _Message(condition, (), condition.message, reason, condition.state)
-    found: dict[tuple[str, Reason, State], list[str]] = {}
-    for service in condition.services:
-        if service.message and not (own and service.reason == reason):
-            alike = service.message, service.reason, service.state
-            found.setdefault(alike, []).append(service.name)
-    for cause, services in found.items():
-        yield _Message(condition, tuple(services), *cause)
+    told = (s for s in condition.services if s.message and not (own and s.reason == reason))
+    for cause, services in grouped(((s.message, s.reason, s.state), s.name) for s in told).items():
+        yield _Message(condition, services, *cause)
 
 
 def first_end(conditions: Iterable[Condition], now: float) -> str:
