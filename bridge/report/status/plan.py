@@ -13,7 +13,7 @@ from bridge.encode import markdown, markdown_code
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Action
 from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
-from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.report.remedies import remedy
@@ -76,6 +76,12 @@ def in_waves(forecast: Forecast) -> str:
     return "Each wave begins when the version is good for the one before."
 
 
+def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
+    """Return the lines below the counts."""
+    lines = (in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast))
+    return [line for line in lines if line]
+
+
 def _nothing(forecast: Forecast) -> str:
     """Return the last line of a plan without changes."""
     if summary(forecast):
@@ -114,34 +120,26 @@ def print_plan(
     print_rows(rows, console)
     if verbose:
         print_rows(_marks(plan), console)
-    counts = forecast.counts
-    if not any(counts.values()):
-        _say("", console, after=bool(forecast.notices))
-        _say(_nothing(forecast), console)
+    if not any(forecast.counts.values()):
+        if forecast.notices:
+            print_words("", console)
+        print_words(_nothing(forecast), console)
         return
-    _say("", console, after=True)
+    print_words("", console)
     head = "Plan" if forecast.changes else "No changes"
-    _say(f"{head}: {summary(forecast)}.", console, style="bold")
-    for line in (in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast)):
-        _say(line, console, after=False)
+    print_words(f"{head}: {summary(forecast)}.", console, style="bold")
+    for line in _remarks(forecast, max_in_flight):
+        print_words(line, console)
 
 
-def _say(line: str, console: Console, *, style: str = "", after: bool = False) -> None:
-    if line or after:
-        print_words(line, console, style=style)
-
-
-def _change_rows(changes: Iterable[Change], *, verbose: bool) -> Iterator[Row]:
-    changes = list(changes)
+def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Row]:
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
     summed = len(rolls) > MANY and not verbose
-    done = False
     for change in changes:
         mark, style = _MARKS[change.kind]
         if change.kind == ChangeKind.ROLL and summed:
-            if not done:
+            if change is rolls[0]:
                 yield from _summed_rows(rolls)
-            done = True
             continue
         words = change.summary
         if change.kind == ChangeKind.CREATE and not change.verified:
@@ -249,36 +247,32 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     """Return the plan for a comment on a merge request."""
     lines = [f"### vault-bridge plan: {summary(forecast) or 'no changes'}", ""]
     if forecast.changes:
-        lines += ["| | what | change | why |", "| --- | --- | --- | --- |"]
-    for row, why in _markdown_rows(forecast.changes):
-        lines.append(f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |")
-    lines += [""] if forecast.changes else []
+        lines += [*_markdown_table(forecast.changes), ""]
     for title, found in (
         ("Under way", (*_service_rows(forecast.under_way, forecast), *_waiting_rows(forecast))),
         ("Held", _held_rows(forecast.holds, verbose=False)),
         ("Failed", _service_rows(forecast.failed, forecast)),
         ("To know", _notice_rows(forecast)),
     ):
-        rows = [row for row in found if row.name]
-        lines += [f"**{title}**", ""] if rows else []
-        lines += [f"- {markdown_code(row.name)}: {markdown(row.words)}" for row in rows]
-        lines += [""] if rows else []
-    more = [in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast)]
-    lines += [line for line in more if line] or ([] if forecast.changes else [_nothing(forecast)])
+        items = [f"- {markdown_code(row.name)}: {markdown(row.words)}" for row in found if row.name]
+        if items:
+            lines += [f"**{title}**", "", *items, ""]
+    lines += _remarks(forecast, max_in_flight) or ([] if forecast.changes else [_nothing(forecast)])
     return "\n".join(lines).rstrip("\n") + "\n"
 
 
-def _markdown_rows(changes: Iterable[Change]) -> Iterator[tuple[Row, str]]:
-    changes = list(changes)
+def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
+    summed: list[tuple[Row, str]] = []
     if len(rolls) > MANY:
         changes = [change for change in changes if change.kind != ChangeKind.ROLL]
+        summed = [(row, str(rolls[0].reason)) for row in _summed_rows(rolls)]
     whys = {change.name: str(change.reason) for change in changes}
-    for row in _change_rows(changes, verbose=False):
-        yield row, whys.get(row.name, "")
-    if len(rolls) > MANY:
-        for row in _summed_rows(rolls):
-            yield row, str(rolls[0].reason)
+    single = [(row, whys[row.name]) for row in _change_rows(changes, verbose=False)]
+    yield "| | what | change | why |"
+    yield "| --- | --- | --- | --- |"
+    for row, why in single + summed:
+        yield f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |"
 
 
 # --- for programs ---------------------------------------------------------------------------------
@@ -301,13 +295,9 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
         "notices": [_hold_json(notice) for notice in plan.notices],
         "changes": [change_json(change) for change in forecast.changes],
         "held": [_hold_json(hold) for hold in forecast.holds],
-        "under_way": [_service_json(secret, service) for secret, service in forecast.under_way]
-        + [
-            {"secret": c.name, "service": "", "reason": c.reason, "message": c.message}
-            for c in forecast.waiting
-            if c.state == State.ROLLING
-        ],
-        "failed": [_service_json(secret, service) for secret, service in forecast.failed],
+        "under_way": [_cause_json(secret, s.name, s) for secret, s in forecast.under_way]
+        + [_cause_json(c.name, "", c) for c in forecast.waiting if c.state == State.ROLLING],
+        "failed": [_cause_json(secret, s.name, s) for secret, s in forecast.failed],
         "counts": dict(forecast.counts),
     }
 
@@ -335,18 +325,10 @@ def change_json(change: Change) -> dict[str, Any]:
 
 
 def _hold_json(hold: Hold) -> dict[str, Any]:
-    return {
-        "secret": hold.secret,
-        "service": hold.service,
-        "reason": hold.reason,
-        "message": hold.message,
-    }
+    return _cause_json(hold.secret, hold.service, hold)
 
 
-def _service_json(secret: str, service: ServiceCondition) -> dict[str, Any]:
-    return {
-        "secret": secret,
-        "service": service.name,
-        "reason": service.reason,
-        "message": service.message,
-    }
+def _cause_json(
+    secret: str, service: str, cause: Hold | Condition | ServiceCondition
+) -> dict[str, Any]:
+    return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}
