@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from typing import assert_never
@@ -59,15 +60,11 @@ def own_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     rules: tuple[Rule, ...] = (LOOKUP_SELF, RENEW_SELF, CAPABILITIES)
     if not isinstance(vault.auth, TokenFile):
         rules += (REVOKE_SELF,)
-    if not isinstance(vault.auth, AppRole):
-        return rules
-    place = f"auth/{vault.auth.mount}/role/{role or vault.policy}/secret-id/lookup"
-    return (
-        *rules,
-        Rule(
-            place, ("update",), "let `vault-bridge status` show when the bridge's secret id expires"
-        ),
-    )
+    if isinstance(vault.auth, AppRole):
+        place = f"auth/{vault.auth.mount}/role/{role or vault.policy}/secret-id/lookup"
+        why = "let `vault-bridge status` show when the bridge's secret id expires"
+        rules += (Rule(place, ("update",), why),)
+    return rules
 
 
 def rules_for(source: Source) -> tuple[Rule, ...]:
@@ -122,8 +119,7 @@ def token_role_rule(vault: VaultSettings) -> Rule | None:
     """Return the rule with which `check` reads the custody token role; None if there is no role."""
     if vault.custody is None:
         return None
-    place = f"auth/token/roles/{vault.custody.token_role}"
-    return Rule(place, ("read",), "let `vault-bridge check` judge the token role")
+    return Rule(_token_role(vault).path, ("read",), "let `vault-bridge check` judge the token role")
 
 
 def _token_role(vault: VaultSettings) -> VaultWrite:
@@ -166,9 +162,10 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     for folder, kind in folders.items():
         rules += kind.folder_rules(folder) if folder else ()
     rules += trigger_rules(vault)
-    rules += needed_lease_rules(desired, vault)
+    leases = needed_lease_rules(desired, vault)
+    rules += leases
     rules += () if vault.custody else creds_rules(desired)
-    role = token_role_rule(vault) if needed_lease_rules(desired, vault) else None
+    role = token_role_rule(vault) if leases else None
     rules += (role,) if role else ()
     rules += (*bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
     return tuple(dict.fromkeys(rules))
@@ -264,8 +261,7 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
     name = pipeline_name(vault)
     commands = (
         f"vault-bridge policy --pipeline | vault policy write {name} -",
-        f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -",
-        token_role_command(vault),
+        *_custody_commands(vault),
     )
     metas = (f"-metadata=bridge={desired.instance} -metadata=secret={s.name}" for s in leased)
     create = encode.shell("vault", "token", "create", f"-role={vault.custody.token_role}")
@@ -285,15 +281,13 @@ def commands(desired: Desired, vault: VaultSettings) -> tuple[str, ...]:
         f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
         for n, name in enumerate(names, 1)
     )
-    login = login_command(desired, vault)
-    if not creds_rules(desired) or vault.custody is None:
-        return *first, login
-    return (
-        *first,
-        f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -",
-        token_role_command(vault),
-        login,
-    )
+    custody = _custody_commands(vault) if vault.custody and creds_rules(desired) else ()
+    return *first, *custody, login_command(desired, vault)
+
+
+def _custody_commands(vault: VaultSettings) -> tuple[str, str]:
+    policy = f"vault-bridge policy --custody | vault policy write {custody_name(vault)} -"
+    return policy, token_role_command(vault)
 
 
 def writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
@@ -345,7 +339,7 @@ def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 
 
 def _secret_id_ttl(auth: AppRole) -> dict[str, str]:
-    seconds = int(-(-auth.secret_id_ttl // 1))  # rounded up, since 0 means no expiry
+    seconds = math.ceil(auth.secret_id_ttl)  # rounded up, since 0 means no expiry
     hours, rest = divmod(seconds, 3600)
     return {"secret_id_ttl": f"{hours}h" if hours and not rest else f"{seconds}s"}
 
