@@ -6,8 +6,10 @@ cached until the next cycle.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Any, cast
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
 
 from prometheus_client import (
     CollectorRegistry,
@@ -164,8 +166,8 @@ class Metrics:
     def page(self, known: Known) -> Answer:
         """Return all metrics, in Prometheus' text format or in that of OpenMetrics."""
         form = OPEN_METRICS if "application/openmetrics-text" in known.accept else TEXT
-        counted = _written(self._registry, form)
-        itself = _written(_registry_of(self._itself(known)), form)
+        counted = _written(self._registry.collect(), form)
+        itself = _written(self._itself(known), form)
         end = _END if form == OPEN_METRICS else b""
         return Answer(200, form, counted + itself + self._of_leader(known, form) + end)
 
@@ -179,7 +181,7 @@ class Metrics:
         former, text = self._kept.get(form, (None, b""))
         if former is not seen:
             families = [*servers(known, seen), *states(known, seen, dict(self._lags))]
-            text = _written(_registry_of(iter(families)), form)
+            text = _written(families, form)
             self._kept[form] = seen, text
         return text
 
@@ -188,34 +190,28 @@ class Metrics:
         report = known.report
         yield gauge(names.BUILD_INFO, ((__version__,), 1))
         yield gauge(names.LEADER, ((), float(report is not None and report.leads)))
-        yield gauge(names.READY, ((), float(readyz(known).status == _OK)))
+        yield gauge(names.READY, ((), float(readyz(known).status == HTTPStatus.OK)))
         yield gauge(names.CONFIG_GOOD, ((), float(not known.refused)))
         yield gauge(names.SWARM_UP, ((), float(report is not None and not report.trouble)))
         yield gauge(names.LAST_CYCLE, ((), self._last or None))
-        for metric, tally in ((names.VAULT_REQUESTS, VAULT), (names.ENGINE_REQUESTS, ENGINE)):
-            yield _counts(metric, tally)
+        yield _counts(names.VAULT_REQUESTS, VAULT)
+        yield _counts(names.ENGINE_REQUESTS, ENGINE)
         yield _counts(names.NOTIFICATIONS, NOTIFICATIONS)
 
 
-_OK = 200
-
-
+@dataclass(frozen=True, slots=True)
 class _Families:
     """A registry of finished families, as ``generate_latest`` expects it."""
 
-    def __init__(self, families: Iterator[Any]) -> None:
-        self._families = families
+    families: Iterable[Any]
 
-    def collect(self) -> Iterator[Any]:
-        return self._families
-
-
-def _registry_of(families: Iterator[Any]) -> CollectorRegistry:
-    return cast("CollectorRegistry", _Families(families))
+    def collect(self) -> Iterable[Any]:
+        return self.families
 
 
-def _written(registry: CollectorRegistry, form: str) -> bytes:
+def _written(families: Iterable[Any], form: str) -> bytes:
     """Return metrics in a format, without its end."""
+    registry = _Families(families)
     if form == OPEN_METRICS:
         whole: bytes = openmetrics.generate_latest(registry)  # type: ignore[no-untyped-call]
         return whole.removesuffix(_END)

@@ -12,6 +12,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.report import CycleReport
 from bridge.model.reasons import NOT_CONFIGURED, State
 from bridge.model.reporting.vitals import words_of_vault
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant
 from bridge.model.vault.view import NOT_YET
 from bridge.report.http.answers import Known
@@ -75,7 +76,7 @@ def states(known: Known, seen: CycleReport, lags: Lags) -> Iterator[GaugeMetricF
     held = Counter((hold.secret, str(hold.reason)) for hold in plan.holds)
     yield gauge(names.HOLDS, *held.items())
     yield from _versions(conditions)
-    yield gauge(names.LAG, *_lags(known, seen, conditions, lags))
+    yield gauge(names.LAG, *_lags(known.desired.instance, world.swarm, conditions, lags))
     yield from _leases(conditions)
 
 
@@ -96,12 +97,11 @@ def _versions(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
 
 
 def _lags(
-    known: Known, seen: CycleReport, conditions: tuple[Condition, ...], lags: Lags
+    instance: str, swarm: SwarmView, conditions: tuple[Condition, ...], lags: Lags
 ) -> Iterator[tuple[tuple[str, ...], float]]:
     """Yield the lags of the newest versions; labels contain when a version was mirrored."""
-    assert seen.world is not None  # noqa: S101 - for the type checker
     for condition in conditions:
-        mirrors = seen.world.swarm.mirrors_of(known.desired.instance, condition.name)
+        mirrors = swarm.mirrors_of(instance, condition.name)
         if not mirrors or mirrors[0].identity.version != condition.vault_version:
             continue
         if not mirrors[0].remade:
