@@ -79,11 +79,11 @@ def messages_of(
         moving = {trouble.place.secret for trouble in former.told}
     elif not facts.leads:
         return (), KNOWS_NOTHING
-    now = {trouble: words for trouble, words in now.items() if _concerns(receiver, trouble)}
+    now = {t: words for t, words in now.items() if receiver.concerns(t.place.secret)}
     state = _seen(receiver, former, now, facts.at)
     if former.began is None:
         return (), replace(state, old=frozenset(now))
-    new = [happening for happening in facts.happened if _is_wanted(receiver, happening)]
+    new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
     state = replace(state, happened=_without_repeats((*state.happened, *new)))
     state = _ended(state, moving, facts.at)
     messages: list[Message] = []
@@ -100,14 +100,6 @@ def _not_later(state: ReceiverState, at: float) -> ReceiverState:
         over={place: min(since, at) for place, since in state.over.items()},
         sent={group: min(sent, at) for group, sent in state.sent.items()},
     )
-
-
-def _concerns(receiver: Receiver, trouble: Problem) -> bool:
-    return receiver.concerns(trouble.place.secret)
-
-
-def _is_wanted(receiver: Receiver, happening: Happening) -> bool:
-    return happening.event in receiver.events and receiver.concerns(happening.secret)
 
 
 def _without_repeats(happened: Iterable[Happening]) -> tuple[Happening, ...]:

@@ -38,8 +38,10 @@ def headline(known: Known, rows: Sequence[Row]) -> Headline:
     if known.vitals.leader:
         text = f"This bridge stands by; the one on {known.vitals.leader} leads."
         return Headline(Tone.WAITS, text, "What it sees and does is on its own page.")
+    if known.seen is None and known.vitals.trouble:
+        return Headline(Tone.BAD, "The swarm cannot be seen yet.", "Services keep what they have.")
     if known.seen is None:
-        return _nothing_seen(known)
+        return Headline(Tone.MOVES, "The bridge starts.", "Its first look has not ended yet.")
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Tone.WAITS, "No secret is configured.", text)
@@ -48,12 +50,6 @@ def headline(known: Known, rows: Sequence[Row]) -> Headline:
         old = ago(known.now - known.seen.at)
         return Headline(Tone.BAD, f"Not known now. {then.text}", f"That was {old}. {then.detail}")
     return _answer(known.seen, rows)
-
-
-def _nothing_seen(known: Known) -> Headline:
-    if known.vitals.trouble:
-        return Headline(Tone.BAD, "The swarm cannot be seen yet.", "Services keep what they have.")
-    return Headline(Tone.MOVES, "The bridge starts.", "Its first look has not ended yet.")
 
 
 def _answer(seen: CycleReport, rows: Sequence[Row]) -> Headline:

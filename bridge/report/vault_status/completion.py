@@ -65,12 +65,6 @@ def former_value(
         return "in use"
     if not complete.leased and swarm.used_ids.isdisjoint(mirror.id for mirror in mirrors):
         return "none"  # without a service no version becomes good, and none is marked as unused
-    return _replaced_value(complete, mirrors, swarm)
-
-
-def _replaced_value(
-    complete: SecretVersion, mirrors: Sequence[SecretVersion], swarm: SwarmView
-) -> Former:
     others = [mirror for mirror in mirrors if mirror.identity != complete.identity]
     same = _same_bytes(complete, mirrors)
     # After `vault kv rollback` the preceding version is the bad one, which was never good.

@@ -193,10 +193,6 @@ def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
         )
     if goal.current and status.seen != goal.current:
         return _unseen(goal.current, status)
-    return _seen(goal, status, changed=changed)
-
-
-def _seen(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
     superseded = goal.path == status.source and goal.current not in (None, goal.wanted)
     complete = _matches(goal, status, status.complete)
     if not complete and any(_matches(goal, status, failed) for failed in status.failed):
