@@ -58,8 +58,8 @@ def _print(line: Text, console: Console) -> None:
 def in_sum(findings: Iterable[Finding]) -> str:
     """Return how many notes, warnings and errors there are."""
     counts = Counter(finding.level for finding in findings)
-    told = [counted(counts[level], level) for level in (Level.ERROR, Level.WARNING, Level.NOTE)]
-    found = [words for words in told if not words.startswith("0 ")]
+    levels = (Level.ERROR, Level.WARNING, Level.NOTE)
+    found = [counted(counts[level], level) for level in levels if counts[level]]
     if not counts[Level.ERROR] and not counts[Level.WARNING]:
         return ", ".join(["No errors and no warnings", *found]) + "."
     return ", ".join(found) + "."

@@ -155,6 +155,7 @@ def _result(attempt: Attempt) -> str:
 
 def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:
     """Return what ``status NAME --json`` has in addition: each version, and the marks."""
+    mirrors = swarm.mirrors_of(instance, condition.name)
     return {
         "version_details": [
             {
@@ -167,10 +168,7 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
                     service.name for service in swarm.services_by_secret.get(mirror.id, ())
                 ),
             }
-            for mirror in swarm.mirrors_of(instance, condition.name)
+            for mirror in mirrors
         ],
-        "marks": [
-            str(mark)
-            for mark in marks_of(condition.name, swarm.mirrors_of(instance, condition.name), swarm)
-        ],
+        "marks": [str(mark) for mark in marks_of(condition.name, mirrors, swarm)],
     }

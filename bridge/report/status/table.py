@@ -127,9 +127,8 @@ def print_status(
         print_words(line, console)
 
 
-def _of_age_and_use(conditions: Iterable[Condition]) -> Iterator[str]:
+def _of_age_and_use(conditions: Sequence[Condition]) -> Iterator[str]:
     """Yield which secrets are overdue besides, and which values nothing has any more."""
-    conditions = tuple(conditions)
     overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
