@@ -119,7 +119,7 @@ class Swarm:
         body: Json = {"Name": name, "Data": _encoded(data), "Labels": dict(labels)}
         if template_driver:
             body["Templating"] = {"Name": template_driver}
-        return str(self._write(rights.CREATE_SECRET, body=body)["ID"])
+        return str(self._send(rights.CREATE_SECRET, body=body)["ID"])
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
         """Return whether a Docker secret contains exactly this data; nothing is written.
@@ -130,7 +130,7 @@ class Swarm:
         """
         body = {"Name": name, "Data": _encoded(data), "Labels": {}}
         try:
-            self._write(rights.LABEL_SECRET, {"version": 0}, body, id=secret_id)
+            self._send(rights.LABEL_SECRET, {"version": 0}, body, id=secret_id)
         except OutOfSequence:
             return True
         except SwarmRefused as error:
@@ -144,22 +144,22 @@ class Swarm:
     ) -> None:
         """Replace all labels of a Docker secret. Raises ``OutOfSequence``, ``NotFound``."""
         body = {"Name": name, "Labels": dict(labels)}
-        self._write(rights.LABEL_SECRET, {"version": index}, body, id=secret_id)
+        self._send(rights.LABEL_SECRET, {"version": index}, body, id=secret_id)
 
     def remove_secret(self, secret_id: str) -> None:
         """Remove a Docker secret. Raises ``NotFound``, and ``SwarmRefused`` while a Spec has it."""
-        self._write(rights.REMOVE_SECRET, id=secret_id)
+        self._send(rights.REMOVE_SECRET, id=secret_id)
 
     def create_config(self, name: str, data: bytes, labels: Mapping[str, str]) -> str:
         """Create a Docker config and return its id. Raises ``NameTaken``."""
         body = {"Name": name, "Data": base64.b64encode(data).decode(), "Labels": dict(labels)}
-        return str(self._write(rights.CREATE_CONFIG, body=body)["ID"])
+        return str(self._send(rights.CREATE_CONFIG, body=body)["ID"])
 
     def set_config_labels(self, config: Json, labels: Mapping[str, str]) -> None:
         """Replace all labels of a Docker config that was read before. Raises ``OutOfSequence``."""
         body = {**config["Spec"], "Labels": dict(labels)}
         params = {"version": config["Version"]["Index"]}
-        self._write(rights.LABEL_CONFIG, params, body, id=config["ID"])
+        self._send(rights.LABEL_CONFIG, params, body, id=config["ID"])
 
     def update_service(self, service_id: str, index: int, spec: Json) -> None:
         """Replace a service's spec. Raises ``OutOfSequence``, ``NotFound``.
@@ -168,7 +168,7 @@ class Swarm:
         credentials of the service; otherwise they may get lost.
         """
         params = {"version": index}
-        self._write(rights.UPDATE_SERVICE, params, spec, whole=True, id=service_id)
+        self._send(rights.UPDATE_SERVICE, params, spec, whole=True, id=service_id)
 
     # --- events ----------------------------------------------------------------------------------
 
@@ -184,11 +184,11 @@ class Swarm:
 
     def _call(self, right: Right, params: Json | None = None, **parts: str) -> Any:
         try:
-            return self._in_time(right, parts, params, None)
+            return self._send(right, params, None, whole=False, **parts)
         except AnswerLost as lost:
             raise SwarmUnreachable(lost.message, hint=lost.hint) from None
 
-    def _write(
+    def _send(
         self,
         right: Right,
         params: Json | None = None,
@@ -197,28 +197,15 @@ class Swarm:
         whole: bool = False,
         **parts: str,
     ) -> Any:
-        """Send a write.
+        """Send a request, and wait for its answer while there is time.
 
         Args:
             whole: Whether an older API version would lose fields of the object.
         """
-        return self._in_time(right, parts, params, body, again=whole, write=True)
-
-    def _in_time(
-        self,
-        right: Right,
-        parts: Mapping[str, str],
-        params: Json | None,
-        body: Json | None,
-        *,
-        again: bool = False,
-        write: bool = False,
-    ) -> Any:
-        """Send a request, and wait for its answer while there is time."""
-        connection = self._connection
+        connection, write = self._connection, right.method != "GET"
         try:
             return self._cancellation.run(
-                lambda: connection.request(right, parts, params, body, again=again), write=write
+                lambda: connection.request(right, parts, params, body, again=whole), write=write
             )
         except Cancelled:
             # The request still has the connection, and does with it what it likes.
