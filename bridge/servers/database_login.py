@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Callable, Mapping
-from contextlib import closing
 from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Any
@@ -157,8 +156,7 @@ def _mysql(precheck: Precheck, user: str, password: str) -> None:
     except RuntimeError:  # the driver encrypts a password by itself only with another package
         text = "it takes this password over TLS only, or with the package `cryptography` installed"
         raise _Refusal(text, of_credential=False) from None
-    with closing(connection):
-        pass
+    connection.close()
 
 
 _LOGINS: Mapping[Engine, Callable[[Precheck, str, str], None]] = {

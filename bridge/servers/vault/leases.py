@@ -11,6 +11,7 @@ import re
 from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
@@ -181,16 +182,13 @@ class Leases:
             hint="a standby may be far behind; point `vault.address` at the active node",
         )
 
-    def _ask(self, role: Source, token: str) -> Json | None:
+    def _ask(self, role: Source, token: str) -> Any:
         http, (method, data) = self._session.http, role.request
         place = quote(f"{role.mount}/{role.place}")  # of any engine, so no method of hvac's fits
-        answer: Json | None
         if method == "GET":
             query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in data.items()}
-            answer = http.get(f"{place}?{urlencode(query)}" if data else place, token, write=True)
-        else:
-            answer = http.post(place, token, dict(data), write=True)
-        return answer
+            return http.get(f"{place}?{urlencode(query)}" if data else place, token, write=True)
+        return http.post(place, token, dict(data), write=True)
 
     def token_role(self) -> Json | None:
         """Read the token role for custody tokens; None if there is no role of that name.

@@ -208,7 +208,8 @@ class Login:
         elif token.ttl and now >= token.replace_at:
             if now >= self._next_try:
                 self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
-                self._replace()
+                with suppress(VaultError):  # the old one is good for a while yet
+                    self._token = self._logged_in()
             return
         if token.renewable and now >= max(token.renew_at, self._next_try):
             self._renew(token, now)
@@ -307,12 +308,6 @@ class Login:
             return self._answer_to(self._auth, files)
 
     # --- its life --------------------------------------------------------------------------------
-
-    def _replace(self) -> None:
-        try:
-            self._token = self._logged_in()
-        except VaultError:
-            return  # the old one is good for a while yet
 
     def _renew(self, token: _Token, now: float) -> None:
         """Renew the token. No failure is final: a policy may be repaired, a standby catch up."""

@@ -95,7 +95,7 @@ class Statics:
         """
         place = f"{source.mount}/rotate-role/{role}"
         try:
-            self._session.write(f"{quote(source.mount)}/rotate-role/{quote(role)}", {})
+            self._session.write(quote(place), {})
         except HttpError as error:
             raise _refusal(error, source, role, place, "update") from None
 
