@@ -244,31 +244,20 @@ def _secrets(report: Report, found: Sequence[History], inside: set[str]) -> Iter
     histories = [history for history in found if history.rotations]
     for history in histories:
         yield from _secret(history, inside, report)
-    yield from _without_rotation(report.limits, {history.secret for history in histories})
+    # These are named too, since missing records prove nothing.
+    silent = sorted(report.limits.keys() - {history.secret for history in histories})
+    policies = (f"{markdown(name)}. {_policy(name, report.limits)}" for name in silent)
+    yield from _listed("## Secrets without a rotation in these records", policies)
     for history in found:
         if not history.secret:  # a pause of all, for instance, which may have delayed any
             yield from ("", "## All secrets", *_commands(history, report.wanted.since))
 
 
-def _without_rotation(limits: Mapping[str, float | None], rotated: set[str]) -> Iterator[str]:
-    """Name the secrets without a recorded rotation, since missing records prove nothing."""
-    silent = sorted(limits.keys() - rotated)
-    if not silent:
-        return
-    yield ""
-    yield "## Secrets without a rotation in these records"
-    yield ""
-    yield from (f"- {markdown(name)}. {_policy(limits[name])}" for name in silent)
-
-
-def _policy(limit: float | None) -> str:
+def _policy(secret: str, limits: Mapping[str, float | None]) -> str:
+    if secret not in limits:
+        return "Policy: not known, since no configuration with this secret was read."
+    limit = limits[secret]
     return f"Policy: `max_age` {duration_text(limit)}." if limit else "Policy: no `max_age`."
-
-
-def _policy_of(secret: str, limits: Mapping[str, float | None]) -> str:
-    if secret in limits:
-        return _policy(limits[secret])
-    return "Policy: not known, since no configuration with this secret was read."
 
 
 def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]:
@@ -282,7 +271,7 @@ def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]
     yield ""
     yield f"## {markdown(history.secret)}"
     yield ""
-    policy = _policy_of(history.secret, report.limits)
+    policy = _policy(history.secret, report.limits)
     count = len(_counted(history, inside, report))
     yield f"{policy} {count} rotations.{_at_the_end(history, limit, report.end)}"
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
@@ -311,8 +300,8 @@ def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]
         )
         yield f"| {' | '.join(cells)} |"
     yield from _commands(history, report.wanted.since)
-    yield from _moves(history, report.wanted.since)
-    yield from _failures(history, shown)
+    yield from _listed("Changes without the bridge:", _moves(history, report.wanted.since))
+    yield from _listed("Failures, and how they ended:", _failures(history, shown))
 
 
 def _at_the_end(history: History, limit: float | None, end: float) -> str:
@@ -333,30 +322,31 @@ def _at_the_end(history: History, limit: float | None, end: float) -> str:
     return f"{words}, created {_time(oldest.created)}: {age}."
 
 
-def _commands(history: History, since: float | None) -> Iterator[str]:
-    found = [(at, by) for at, by in history.commands if since is None or at >= since]
-    if found:
-        yield from ("", "Commands of operators:", "")
-    yield from (f"- {timestamp(at)} {who(by, markdown, markdown_code)}" for at, by in found)
+def _listed(title: str, items: Iterable[str]) -> list[str]:
+    """Return the lines of a list below its title; none if it is empty."""
+    lines = [f"- {item}" for item in items]
+    return ["", title, "", *lines] if lines else []
+
+
+def _commands(history: History, since: float | None) -> list[str]:
+    found = ((at, by) for at, by in history.commands if since is None or at >= since)
+    items = (f"{timestamp(at)} {who(by, markdown, markdown_code)}" for at, by in found)
+    return _listed("Commands of operators:", items)
 
 
 def _moves(history: History, since: float | None) -> Iterator[str]:
-    found = [(at, words) for at, words in history.moves if since is None or at >= since]
-    if found:
-        yield from ("", "Changes without the bridge:", "")
-    yield from (f"- {timestamp(at)} {markdown(words)}" for at, words in found)
+    for at, words in history.moves:
+        if since is None or at >= since:
+            yield f"{timestamp(at)} {markdown(words)}"
 
 
 def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterator[str]:
-    failed = [(number, rotation) for number, rotation in shown if rotation.failures]
-    if failed:
-        yield from ("", "Failures, and how they ended:", "")
-    for number, rotation in failed:
+    for number, rotation in shown:
         for at, service, words in rotation.failures:
             place = f" on {markdown(service)}" if service else ""
             end = _end(history, number, service, at)
             name = markdown_code(rotation.name)
-            yield f"- {timestamp(at)} {name}{place}: {markdown(words)} ({end})"
+            yield f"{timestamp(at)} {name}{place}: {markdown(words)} ({end})"
 
 
 def _end(history: History, number: int, service: str, at: float) -> str:
