@@ -13,7 +13,7 @@ from dataclasses import replace
 from math import inf
 
 from bridge.evidence.chain import Record
-from bridge.evidence.reader import moment_of
+from bridge.evidence.reader import moment_of, task_rows
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.versions.overlap import Step, Window, windows
@@ -114,12 +114,7 @@ def _follow(held: dict[str, set[int]], record: Record) -> None:
 
 def _running(record: Record) -> set[int]:
     """Return the versions that tasks had."""
-    rows = record.get("tasks")
-    found = (
-        (row.get("version") for row in rows if isinstance(row, dict))
-        if isinstance(rows, list)
-        else ()
-    )
+    found = (row.get("version") for row in task_rows(record))
     return {version for version in found if isinstance(version, int)}
 
 

@@ -168,10 +168,13 @@ class RecordFilter:
 
 def services_in(record: Record) -> set[str]:
     """Return the names of the services in a record."""
-    tasks = record.get("tasks")
-    rows = tasks if isinstance(tasks, list) else []
-    found = (record, *(row for row in rows if isinstance(row, dict)))
-    return {str(each["service"]) for each in found if each.get("service")}
+    return {str(each["service"]) for each in (record, *task_rows(record)) if each.get("service")}
+
+
+def task_rows(record: Record) -> list[Record]:
+    """Return the rows of a record's ``tasks``; a changed record may have anything there."""
+    rows = record.get("tasks")
+    return [row for row in rows if isinstance(row, dict)] if isinstance(rows, list) else []
 
 
 def moment_of(record: Record) -> float | None:
