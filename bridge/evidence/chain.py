@@ -29,10 +29,7 @@ def canonical(record: Record) -> bytes:
     Raises:
         ValueError: It has something that JSON cannot hold exactly.
     """
-    try:
-        return rfc8785.dumps(dict(record))
-    except rfc8785.CanonicalizationError as error:
-        raise ValueError(str(error)) from None
+    return rfc8785.dumps(dict(record))
 
 
 def hash_of(record: Record) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -39,7 +38,7 @@ def checks_with(content: bytes, name: str) -> Callable[[str, str], str]:
     def check(text: str, signature: str) -> str:
         try:
             raw = base64.b64decode(signature.rsplit(":", 1)[-1], validate=True)
-        except (binascii.Error, ValueError):
+        except ValueError:
             return "it is no signature of Vault"
         good = any(_is_valid(key, raw, text.encode()) for key in keys)
         return "" if good else "it is not one of this key for this chain"
