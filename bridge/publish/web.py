@@ -6,6 +6,7 @@ import socket
 import threading
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from bridge.config import Configuration
@@ -26,6 +27,17 @@ RETRY = 5.0
 
 END = 3.0
 """Seconds that the thread has to end."""
+
+_CHALLENGES = (
+    ("www-authenticate", "Bearer"),
+    ("www-authenticate", 'Basic realm="vault-bridge", charset="UTF-8"'),
+)
+"""One header each: Chromium takes what follows a comma for a part of the first scheme."""
+
+_MISDIRECTED = (
+    "ask by an address, by localhost or by the name in `http.listen`, or set `http.token_file`:"
+    " any other name may be that of a site"
+)
 
 
 class Web:
@@ -151,6 +163,7 @@ class _Listening:
         from bridge.publish.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
+        from bridge.report.http.answers import Answer  # noqa: PLC0415
 
         given = self.settings
         pair = given.cert_file, given.key_file
@@ -162,16 +175,18 @@ class _Listening:
 
         def respond(path: str, query: str, headers: Mapping[str, str]) -> Answer:
             if token is None and not is_our_name(headers.get("host", ""), given.host):
-                return _misdirected()
+                return Answer.of_text(_MISDIRECTED, 421)
             if (
                 token
                 and path not in PUBLIC
                 and not token().admits(headers.get("authorization", ""))
             ):
-                return _denied()
+                denied = Answer.of_text("a token is needed, see `http.token_file`", 401)
+                return replace(denied, headers=_CHALLENGES)
             page = self._pages.get(path)
-            accept = headers.get("accept", "")
-            return self._web.answer(page, query, accept) if page else _missing()
+            if page is None:
+                return Answer.of_text("there is nothing here", 404)
+            return self._web.answer(page, query, headers.get("accept", ""))
 
         family, place = _resolved(given.host, given.port)
         both = given.host == "::" and socket.has_dualstack_ipv6()
@@ -214,26 +229,3 @@ def _resolved(host: str, port: int) -> tuple[socket.AddressFamily, tuple[str, in
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
     family, _, _, _, place = found[0]
     return family, (str(place[0]), int(place[1]))
-
-
-def _denied() -> Answer:
-    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
-
-    words = "a token is needed, see `http.token_file`\n"
-    # One header each: Chromium takes what follows a comma for a part of the first scheme.
-    ways = ("Bearer", 'Basic realm="vault-bridge", charset="UTF-8"')
-    asked = tuple(("www-authenticate", way) for way in ways)
-    return Answer(401, "text/plain; charset=utf-8", words.encode(), asked)
-
-
-def _misdirected() -> Answer:
-    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
-
-    words = "ask by an address, by localhost or by the name in `http.listen`, or set"
-    return Answer.of_text(f"{words} `http.token_file`: any other name may be that of a site", 421)
-
-
-def _missing() -> Answer:
-    from bridge.report.http.answers import Answer  # noqa: PLC0415 - as above
-
-    return Answer.of_text("there is nothing here", 404)

@@ -16,7 +16,7 @@ import gzip
 import socket
 import ssl
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from email.utils import formatdate
 from typing import Any, cast
@@ -107,9 +107,7 @@ class _Connection(H11Protocol):
                 cast("asyncio.WriteTransport", transport), self, secure(), server_side=True
             )
         except (OSError, ssl.SSLError, asyncio.CancelledError):
-            self.places.abort(self)
-            self._leave()
-            return
+            secured = None
         if secured is None or secured.is_closing():
             self.places.abort(self)
             self._leave()
@@ -184,9 +182,11 @@ class WebServer:
 
     async def _run(self, listening: socket.socket) -> None:
         places = _Places()
+        secure = None if self._secure is None else staticmethod(self._secure)
+        connection = type("Connection", (_Connection,), {"places": places, "secure": secure})
         config = uvicorn.Config(
             cast("Any", self._answer),
-            http=cast("Any", type("Connection", (_Connection,), self._of_connections(places))),
+            http=cast("Any", connection),
             ws="none",
             lifespan="off",
             interface="asgi3",
@@ -225,14 +225,10 @@ class WebServer:
             self._failing = words
             self._log.error(event, error=words, **more)
 
-    def _of_connections(self, places: _Places) -> dict[str, Any]:
-        secure = self._secure
-        return {"places": places, "secure": None if secure is None else staticmethod(secure)}
-
     async def _answer(self, scope: dict[str, Any], _receive: Any, send: Any) -> None:
         """Answer one request, as ASGI has it; its body is never asked for."""
         method = scope["method"]
-        asked = _headers(scope["headers"])
+        asked = {key.decode("latin-1"): value.decode("latin-1") for key, value in scope["headers"]}
         answer = self._made(method, scope["path"], scope["query_string"].decode("latin-1"), asked)
         answer = _packed(answer, asked)
         headers = [
@@ -251,19 +247,15 @@ class WebServer:
 
     def _made(self, method: str, path: str, query: str, headers: dict[str, str]) -> Answer:
         if method not in _METHODS:
-            return _refused(405, "only GET and HEAD are answered", ("allow", ", ".join(_METHODS)))
+            refused = Answer.of_text("only GET and HEAD are answered", 405)
+            return replace(refused, headers=(("allow", ", ".join(_METHODS)),))
         if headers.get("content-length", "0") != "0" or "transfer-encoding" in headers:
-            return _refused(413, "no body is read")
+            return Answer.of_text("no body is read", 413)
         try:
             return self._respond(path, query, headers)
         except Exception as error:  # noqa: BLE001 - one page must not end the others
             self._tell(Event.HTTP_PAGE_FAILED, error, path=path[:80])
-            return _refused(500, "this page cannot be made, the log has the place")
-
-
-def _refused(status: int, words: str, *headers: tuple[str, str]) -> Answer:
-    answer = Answer.of_text(words, status)
-    return Answer(status, answer.content_type, answer.body, headers)
+            return Answer.of_text("this page cannot be made, the log has the place", 500)
 
 
 def _packed(answer: Answer, headers: Mapping[str, str]) -> Answer:
@@ -275,8 +267,3 @@ def _packed(answer: Answer, headers: Mapping[str, str]) -> Answer:
     own = (("content-encoding", "gzip"), ("vary", "accept-encoding"))
     body = gzip.compress(answer.body, compresslevel=3)
     return replace(answer, body=body, headers=(*answer.headers, *own))
-
-
-def _headers(raw: Iterable[tuple[bytes, bytes]]) -> dict[str, str]:
-    """Return a request's headers by their names."""
-    return {name.decode("latin-1"): value.decode("latin-1") for name, value in raw}
