@@ -81,19 +81,19 @@ class Kv(Kind[KvPath, KvSection]):
     ) -> Mistakes:
         """Yield mistakes about the one field, and about the lease that a version contains."""
         form, kv = secret.get("format", "raw"), secret["kv"]
-        field, takes_all = mapping(kv).get("field"), form in ("json", "dotenv")
+        field = mapping(kv).get("field")
         if "template" in secret:
             yield from of_template(name, secret)
             if field is not None:
                 yield ("secrets", name, "kv", "field"), "`template` has all fields: leave this out"
-        elif "decode" in secret and takes_all:
-            message = f"the format `{form}` takes all fields, and `decode` is for one: use `raw`"
-            yield ("secrets", name, "decode"), message
-        if "template" not in secret and form == "raw" and field is None and isinstance(kv, dict):
+        elif form in ("json", "dotenv"):
+            whole = f"the format `{form}` takes all fields"
+            if "decode" in secret:
+                yield ("secrets", name, "decode"), f"{whole}, and `decode` is for one: use `raw`"
+            if field is not None:
+                yield ("secrets", name, "kv", "field"), f"{whole}: leave `field` out, or use `raw`"
+        elif form == "raw" and field is None and isinstance(kv, dict):
             message = "the format `raw` needs `field`; `format: json` takes all fields"
-            yield ("secrets", name, "kv", "field"), message
-        elif "template" not in secret and takes_all and field is not None:
-            message = f"the format `{form}` takes all fields: leave `field` out, or use `raw`"
             yield ("secrets", name, "kv", "field"), message
         if "lease" in mapping(kv) and "custody" not in mapping(document.get("vault")):
             message = (

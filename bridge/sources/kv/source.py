@@ -59,7 +59,17 @@ class KvPath(Source):
         """
         if not isinstance(document, KvDocument):
             return None, None
-        return document.current, _current(self, document, now)
+        number = document.current
+        if number == 0:  # 1
+            return number, (Reason.NO_VERSION, f"{self} has metadata and no version yet")
+        version = document.versions.get(number)
+        if version is None or version.destroyed:  # 2
+            what = f"version {number} of {self} is destroyed in Vault"
+            return number, (Reason.VERSION_DESTROYED, what)
+        if version.deletion_time is not None and version.deletion_time <= now:  # 3
+            what = f"version {number} of {self} is deleted in Vault"
+            return number, (Reason.VERSION_DELETED, what)
+        return number, Identity(self, document.path_created, number, version.created)
 
     def versions(self, document: Document, now: float) -> tuple[Identity, ...]:
         """Return the versions that are neither destroyed nor deleted."""
@@ -149,15 +159,3 @@ class KvPrefix(Prefix):
         if (source.namespace, source.mount) != (self.namespace, self.mount):
             return None
         return source.path.removeprefix(self.place)
-
-
-def _current(path: KvPath, document: KvDocument, now: float) -> Identity | tuple[Reason, str]:
-    if document.current == 0:  # 1
-        return Reason.NO_VERSION, f"{path} has metadata and no version yet"
-    version = document.versions.get(document.current)
-    if version is None or version.destroyed:  # 2
-        what = f"version {document.current} of {path} is destroyed in Vault"
-        return Reason.VERSION_DESTROYED, what
-    if version.deletion_time is not None and version.deletion_time <= now:  # 3
-        return Reason.VERSION_DELETED, f"version {document.current} of {path} is deleted in Vault"
-    return Identity(path, document.path_created, document.current, version.created)
