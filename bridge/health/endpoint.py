@@ -141,21 +141,12 @@ def _bound(listening: socket.socket, instance: str) -> str:
         listening.bind(_address(instance))
         listening.listen()
     except OSError as error:
-        return _words(error)
+        taken = error.errno == errno.EADDRINUSE
+        return "another one of the same instance runs here" if taken else str(error)
     return ""
 
 
-def _words(error: OSError) -> str:
-    if error.errno == errno.EADDRINUSE:
-        return "another one of the same instance runs here"
-    return str(error)
-
-
-def _accept(
-    listening: socket.socket,
-    look: Callable[[], Health],
-    tell: Tell,
-) -> None:
+def _accept(listening: socket.socket, look: Callable[[], Health], tell: Tell) -> None:
     """Answer each permitted client in a thread of its own, until the socket is closed."""
     while True:
         try:
@@ -165,11 +156,7 @@ def _accept(
         threading.Thread(target=_answer, args=(connection, look, tell), daemon=True).start()
 
 
-def _answer(
-    connection: socket.socket,
-    look: Callable[[], Health],
-    tell: Tell,
-) -> None:
+def _answer(connection: socket.socket, look: Callable[[], Health], tell: Tell) -> None:
     with connection, suppress(OSError, ValueError, TypeError, KeyError):
         if not _is_ours(connection):
             return

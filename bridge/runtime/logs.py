@@ -94,10 +94,9 @@ def configure(
         form: One of ``FORMATS``; empty for text on a terminal and JSON elsewhere.
     """
     stream = stream or sys.stderr
-    unfailing = cast("TextIO", _Unfailing(stream))
     in_words = form == "text" or (stream.isatty() and not form)
     colours = stream.isatty() and "NO_COLOR" not in os.environ
-    _configure(unfailing, LEVELS[level or "info"], lambda: _render(in_words, colours))
+    _configure(stream, LEVELS[level or "info"], lambda: _render(in_words, colours))
 
 
 def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -> None:
@@ -115,10 +114,11 @@ def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -
             raise structlog.DropEvent
         return text
 
-    _configure(cast("TextIO", _Unfailing(stream)), LEVELS["info"], lambda: [rendered])
+    _configure(stream, LEVELS["info"], lambda: [rendered])
 
 
-def _configure(unfailing: TextIO, number: int, render: Callable[[], list[Any]]) -> None:
+def _configure(stream: Stream, number: int, render: Callable[[], list[Any]]) -> None:
+    unfailing = cast("TextIO", _Unfailing(stream))
     with _lock:
         _asked[:] = [lambda: _set_up(unfailing, number, render())]
     # The SDKs log requests, never answers, and even those only where somebody asks for them.
