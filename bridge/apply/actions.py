@@ -47,7 +47,7 @@ from bridge.model.stored.parts import StoredFile, read_parts
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import swapped
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import FILE, REMADE, SHAPE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
@@ -316,13 +316,12 @@ def _makes_credential(chain: Chain) -> bool:
 
 def _records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
     """Return what is noted before services are rolled, by the id of the Docker secret."""
-    found: dict[str, tuple[Annotate, ...]] = {}
-    for *before, last in chains:
-        if isinstance(last, RollService):
-            for note in before:
-                if isinstance(note, Annotate) and not (note.drop or note.gone):
-                    found[note.secret_id] = (*found.get(note.secret_id, ()), note)
-    return found
+    notes = (note for *before, last in chains if isinstance(last, RollService) for note in before)
+    return grouped(
+        (note.secret_id, note)
+        for note in notes
+        if isinstance(note, Annotate) and not (note.drop or note.gone)
+    )
 
 
 def _reason(error: BridgeError) -> Reason:

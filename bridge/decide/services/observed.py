@@ -12,6 +12,7 @@ from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.view import grouped
 from bridge.model.versions.documents import Unreadable
 
 
@@ -99,13 +100,11 @@ def _crash_loop(
     It takes two failures in one slot since the latest update: that all replicas failed once, as
     when a database restarts, is over. It is only reported, and excuses no later version.
     """
-    slots: dict[tuple[int, str], list[Task]] = {}
     since = max(service.update_started, now - LATELY)
-    for task in tasks if service.desired_tasks else ():
-        if task.failed and task.seen > since and service.secret_ids <= task.secret_ids:
-            slots.setdefault(task.place, []).append(task)
+    failed = (task for task in tasks if task.failed and task.seen > since)
+    slots = grouped((task.place, task) for task in failed if service.secret_ids <= task.secret_ids)
     loops = [sorted(slot, key=lambda task: task.seen) for slot in slots.values() if len(slot) > 1]
-    if not loops:
+    if not (loops and service.desired_tasks):
         return "", ()
     error = max((slot[-1] for slot in loops), key=lambda task: task.seen).error or "no error"
     over = max(slot[-2].seen for slot in loops) + LATELY

@@ -12,11 +12,11 @@ version stays valid for that.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, UNFINISHED, Service, Task
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.source import Ending
 
 
@@ -34,18 +34,17 @@ def _fails_since(
         return False
     if service.update not in UNFINISHED:  # 4
         since = max(since, service.update_started)
-    slots: dict[tuple[int, str], list[Task]] = {}
-    for task in swarm.tasks_by_service.get(service.id, ()):
-        if mirror.id in task.secret_ids and not task.lost:
-            slots.setdefault(task.place, []).append(task)
+    own = swarm.tasks_by_service.get(service.id, ())
+    slots = grouped(
+        (task.place, task) for task in own if mirror.id in task.secret_ids and not task.lost
+    )
     up = sum(task.running for tasks in slots.values() for task in tasks)
     lacks = up < service.desired_tasks
     return any(_fails(tasks, since, now, lacks=lacks) for tasks in slots.values())
 
 
-def _fails(tasks: Iterable[Task], since: float, now: float, *, lacks: bool) -> bool:
+def _fails(tasks: Sequence[Task], since: float, now: float, *, lacks: bool) -> bool:
     """Return whether the tasks of one slot fail, by the cases 1 and 2."""
-    tasks = tuple(tasks)
     failed = sorted(t.seen for t in tasks if t.failed and not t.refused and t.seen > since)
     if len(failed) > 1 and now - failed[-2] < LATELY:  # 1
         return True
