@@ -298,8 +298,7 @@ def _unmapped(name: str, mirrors: Sequence[SecretVersion], known: Context) -> Co
     if not used and any(tree.may_name(name) for tree in known.desired.trees):
         why = "no service asks for it or refers to it any more"
     reason, message = Reason.UNMAPPED, f"{why}; its versions are kept"
-    wish = known.swarm.wishes.get(name)
-    if wish and wish.do == Do.FORGET and not wish.refused:
+    if known.swarm.wish_to(Do.FORGET, name):
         reason, needed = Reason.FORGOTTEN, needed_by(mirrors, known.swarm)
         message = (
             f"its versions are removed{f' once nothing needs them: {needed}' if needed else ''}"

@@ -118,8 +118,7 @@ def _forget(
     Vault, is never removed: it becomes again what it was.
     """
     swarm = known.swarm
-    wish = swarm.wishes.get(name)
-    if wish is None or wish.refused or wish.do != Do.FORGET:
+    if not swarm.wish_to(Do.FORGET, name):
         return ()
     needed = swarm.needed_ids
     needed |= {

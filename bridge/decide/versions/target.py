@@ -165,8 +165,8 @@ def find_target(
     if isinstance(document, Unreadable):
         again = world.vault.again if document.away else None
         message = f"{document.message}; next look at {timestamp(again)}" if again else ""
-        hold = _hold(secret, document.reason, message or document.message)
-        return replace(target, hold=replace(hold, waits=document.reason == Reason.LOOKING_AGAIN))
+        waits = document.reason == Reason.LOOKING_AGAIN
+        return _with_hold(target, document.reason, message or document.message, waits=waits)
     if current is None:
         return target
     if not isinstance(current, Identity):
@@ -198,22 +198,13 @@ def _with_current(
         )
     if known and (later or not _is_to_be_remade(secret, known, swarm)):
         return replace(target, outlived=later) if later else target
-    found = _adoption_first(secret, known, swarm)
-    found = found or _creation(target, current, known, instance, swarm, memory)
+    if not known and swarm.wish_to(Do.ADOPT, secret.name):
+        message = "hand-made Docker secrets are adopted first"
+        return _with_hold(target, Reason.LOOKING_AGAIN, message, waits=True)
+    found = _creation(target, current, known, instance, swarm, memory)
     if isinstance(found, CreateSecret):
         return replace(target, create=found)
     return replace(target, not_remade=found) if known else replace(target, hold=found)
-
-
-def _adoption_first(
-    secret: DesiredSecret, known: Sequence[SecretVersion], swarm: SwarmView
-) -> CreateSecret | Hold | None:
-    """Return the hold of a version that may be one of the Docker secrets to be adopted."""
-    wish = swarm.wishes.get(secret.name)
-    if known or wish is None or wish.refused or wish.do != Do.ADOPT:
-        return None
-    message = "hand-made Docker secrets are adopted first"
-    return replace(_hold(secret, Reason.LOOKING_AGAIN, message), waits=True)
 
 
 def _came_after(
@@ -248,14 +239,11 @@ def _is_to_be_remade(
 
     A copy that was made with this content and failed is not made once more.
     """
-    wish = swarm.wishes.get(secret.name)
-    if wish is None or wish.refused or wish.do != Do.RESYNC:
-        return False
-    shape = secret.content.shape
-    if wish.shape != shape:
+    wish = swarm.wish_to(Do.RESYNC, secret.name)
+    if wish is None or wish.shape != secret.content.shape:
         return False
     usable = next((mirror for mirror in known if not mirror.withdrawn), None)
-    return not any(m.shape == shape and (m == usable or m.quarantined) for m in known)
+    return not any(m.shape == wish.shape and (m == usable or m.quarantined) for m in known)
 
 
 def _creation(
@@ -365,5 +353,6 @@ def _hold(secret: DesiredSecret, reason: Reason, message: str) -> Hold:
     return Hold(secret=secret.name, reason=reason, message=message)
 
 
-def _with_hold(target: Target, reason: Reason, message: str) -> Target:
-    return replace(target, hold=_hold(target.secret, reason, message))
+def _with_hold(target: Target, reason: Reason, message: str, *, waits: bool = False) -> Target:
+    hold = Hold(secret=target.secret.name, reason=reason, message=message, waits=waits)
+    return replace(target, hold=hold)

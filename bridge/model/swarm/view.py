@@ -14,7 +14,7 @@ from typing import TypeVar
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.parts import is_part
-from bridge.model.stored.requests import Approval, FieldsWish, OperatorRequest, Pause
+from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.service import Service, Task
@@ -125,6 +125,11 @@ class SwarmView:
             return read  # it is not known which services exist
         alive = self.service_by_id.keys() | self.unclear
         return tuple(mirror.without_gone(alive) for mirror in read)
+
+    def wish_to(self, do: Do, name: str) -> OperatorRequest | None:
+        """Return the wish for a secret if it is of this command, and was not refused."""
+        wish = self.wishes.get(name)
+        return wish if wish and wish.do == do and not wish.refused else None
 
     def mirrors_of(self, instance: str, name: str) -> tuple[SecretVersion, ...]:
         """Return the mirrored versions of one secret, from whichever source, newest first."""
