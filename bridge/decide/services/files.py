@@ -161,7 +161,7 @@ def _unknown_file(
             message = f"say with `file` which of {', '.join(known)} gets the target {each.target}"
         else:
             continue
-        return Hold(secret=name, reason=Reason.FIELD_MISSING, message=message, service=service.name)
+        return _hold(service, name, message, Reason.FIELD_MISSING)
     return None
 
 
@@ -238,13 +238,15 @@ def _meant(references: tuple[Reference, ...], files: tuple[FileFields, ...], nam
 
 def _which(service: Service, name: str, references: tuple[Reference, ...]) -> Hold:
     targets = ", ".join(ref.target for ref in references)
-    return Hold(
-        secret=name,
-        reason=Reason.TARGET_TAKEN,
-        message=f"{service.name} has {references[0].secret_name} under the targets {targets}, and"
-        f" none is {name}: give the `target` that is meant, or a list with one entry for each",
-        service=service.name,
+    message = (
+        f"{service.name} has {references[0].secret_name} under the targets {targets}, and"
+        f" none is {name}: give the `target` that is meant, or a list with one entry for each"
     )
+    return _hold(service, name, message)
+
+
+def _hold(service: Service, name: str, message: str, reason: Reason = Reason.TARGET_TAKEN) -> Hold:
+    return Hold(secret=name, reason=reason, message=message, service=service.name)
 
 
 # --- in words ------------------------------------------------------------------------------------
@@ -366,7 +368,7 @@ def _only_one(service: Service, name: str, candidates: list[Reference]) -> froze
         return default
     names = ", ".join(ref.secret_name for ref in candidates)  # 3
     message = f"{service.name} refers to {names}: give `target` to say which file is meant"
-    return Hold(secret=name, reason=Reason.TARGET_TAKEN, message=message, service=service.name)
+    return _hold(service, name, message)
 
 
 def _not_owned(service: Service, name: str, ref: Reference, swarm: SwarmView) -> Hold:
@@ -375,13 +377,11 @@ def _not_owned(service: Service, name: str, ref: Reference, swarm: SwarmView) ->
     if mirror:
         whose = f"the bridge `{mirror.instance}`"
         renamed = f". If this bridge was called so before, set `instance: {mirror.instance}` again"
-    return Hold(
-        secret=name,
-        reason=Reason.NOT_OWNED,
-        message=f"{service.name} has {ref.secret_name} of {whose} under the target {ref.target}:"
-        f" take it out of the service, or give another `target`{renamed}",
-        service=service.name,
+    message = (
+        f"{service.name} has {ref.secret_name} of {whose} under the target {ref.target}:"
+        f" take it out of the service, or give another `target`{renamed}"
     )
+    return _hold(service, name, message, Reason.NOT_OWNED)
 
 
 # --- what cannot be ------------------------------------------------------------------------------
@@ -418,14 +418,10 @@ def _taken(
     ours, theirs = (other, one) if other.secret_id in new else (one, other)
     if theirs.secret_id in new:
         message = f"{service.name} cannot have both {one.target} and {other.target}"
-        return Hold(
-            secret=swap.secret, reason=Reason.TARGET_TAKEN, message=message, service=service.name
-        )
+        return _hold(service, swap.secret, message)
     if swarm.is_a_bridges(theirs.secret_id) and is_hand_made(swap.secret, theirs.secret_name):
         return _not_owned(service, swap.secret, theirs, swarm)
     message = f"{service.name} has the secret {theirs.secret_name} under the target {theirs.target}"
     if ours.target != theirs.target:
         message += f", which cannot be beside {ours.target}"
-    return Hold(
-        secret=swap.secret, reason=Reason.TARGET_TAKEN, message=message, service=service.name
-    )
+    return _hold(service, swap.secret, message)
