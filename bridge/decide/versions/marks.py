@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain
@@ -105,18 +106,11 @@ def _is_news(mirror: SecretVersion, in_use: Collection[Identity | None]) -> bool
 
 
 def _unused(mirror: SecretVersion, now: float) -> Annotate:
-    put, drop = {UNUSED: timestamp(now)}, frozenset[str]()
-    why = "no service or task uses it: you can revoke the values that the newest version replaced"
     if mirror.unused:
-        put, drop, why = {}, frozenset({UNUSED}), "its value is in use again, or may be"
-    reason = Reason.NO_LONGER_USED if put else Reason.SUPERSEDED
-    return Annotate.on(
-        mirror,
-        reason=reason,
-        why=why,
-        put=put,
-        drop=drop,
-    )
+        why = "its value is in use again, or may be"
+        return Annotate.on(mirror, reason=Reason.SUPERSEDED, why=why, drop=frozenset({UNUSED}))
+    why = "no service or task uses it: you can revoke the values that the newest version replaced"
+    return Annotate.on(mirror, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)})
 
 
 def outlived_marks(target: Target, now: float) -> list[Annotate]:
@@ -144,25 +138,11 @@ def gone_marks(instance: str, swarm: SwarmView) -> list[Chain]:
         return []
     alive = swarm.service_by_id.keys() | swarm.unclear
     notes: list[Chain] = []
-    for secret in swarm.secrets:
-        mirror = swarm.mirror_by_id.get(secret.id)
-        if mirror is None or mirror.instance != instance:
-            continue
-        gone = mirror.about - alive
-        if gone:
-            labels = labels_by_service(secret.labels)
+    for mirror in swarm.mirrors:
+        if mirror.instance == instance and (gone := mirror.about - alive):
+            labels = labels_by_service(swarm.secret_by_id[mirror.id].labels)
             drop = frozenset[str]().union(*(labels[service] for service in gone))
             why = "services that are gone are forgotten"
-            reason = Reason.SERVICE_GONE
-            note = Annotate(
-                secret=mirror.secret,
-                secret_id=secret.id,
-                docker_name=secret.name,
-                reason=reason,
-                why=why,
-                put={},
-                drop=drop,
-                gone=gone,
-            )
-            notes.append((note,))
+            note = Annotate.on(mirror, reason=Reason.SERVICE_GONE, why=why, drop=drop)
+            notes.append((replace(note, gone=gone),))
     return notes
