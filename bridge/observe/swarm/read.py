@@ -160,14 +160,16 @@ def _see_services(swarm: Swarm, seen: Seen, ids: Collection[str]) -> Seen | None
 
 
 def _see_secrets(swarm: Swarm, seen: Seen, ids: Collection[str], instance: str) -> Seen | None:
+    """Look again at some Docker secrets; one that is not found is gone."""
     raws = [raw for raw in (_secret_or_none(swarm, each) for each in sorted(ids)) if raw]
     after = dict(map(_id_and_index, raws))
     if _went_back(after, seen.indexes):
         return None
     others = {key: index for key, index in seen.indexes.items() if key not in ids}
     read = (_secret(raw, instance) for raw in raws)
-    secrets = {secret.id: secret for secret in read}
-    view = _with_secrets(seen.view, ids, secrets)
+    secrets = {secret.id: secret for secret in (*seen.view.secrets, *read)}
+    kept = (secret for secret in secrets.values() if secret.id not in ids or secret.id in after)
+    view = replace(seen.view, secrets=tuple(kept))
     return replace(seen, view=view, indexes=others | after)
 
 
@@ -185,27 +187,13 @@ def _with_services(
     view: SwarmView, ids: Collection[str], services: Iterable[Service | None], tasks: Iterable[Task]
 ) -> SwarmView:
     """Return the view with the current services; None is a service that takes no secrets."""
-    found = {service.id: service for service in services if service}
-    kept = [found.pop(service.id, service) for service in view.services]
-    read = {service.id for service in (*kept, *found.values())}
+    found = {service.id: service for service in (*view.services, *services) if service}
     return replace(
         view,
-        services=(*kept, *found.values()),
+        services=tuple(found.values()),
         tasks=(*(task for task in view.tasks if task.service_id not in ids), *tasks),
-        unclear=(view.unclear | frozenset(ids)) - read,
+        unclear=view.unclear.union(ids).difference(found),
     )
-
-
-def _with_secrets(
-    view: SwarmView, ids: Collection[str], secrets: dict[str, DockerSecret]
-) -> SwarmView:
-    """Return the view with the current Docker secrets; one that is not found is gone."""
-    kept = [
-        secrets.pop(secret.id, secret)
-        for secret in view.secrets
-        if secret.id not in ids or secret.id in secrets
-    ]
-    return replace(view, secrets=(*kept, *secrets.values()))
 
 
 def _state(config: Json | None) -> dict[str, Any]:
@@ -300,11 +288,6 @@ def _secret(raw: Json, instance: str) -> DockerSecret:
     return shared(DockerSecret(_text(raw["ID"]), _text(spec["Name"]), created, labels, driver))
 
 
-def _has_containers(raw: Json) -> bool:
-    """Return whether a service runs containers; plugins are services too, and take no secrets."""
-    return "ContainerSpec" in (raw["Spec"].get("TaskTemplate") or {})
-
-
 def _references(spec: Json) -> Iterable[Reference]:
     container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
     for ref in container.get("Secrets") or ():
@@ -321,8 +304,8 @@ def _references(spec: Json) -> Iterable[Reference]:
 
 
 def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
-    """Read a service; None for one that takes no secrets."""
-    if not _has_containers(raw):
+    """Read a service; None for one without containers, as a plugin, which takes no secrets."""
+    if "ContainerSpec" not in (raw["Spec"].get("TaskTemplate") or {}):
         return None
     spec, status = raw["Spec"], raw.get("UpdateStatus") or {}
     index = _index(raw)
