@@ -54,13 +54,14 @@ def names_of(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
     length = min(_SUFFIX, _MOST - len(plain) - 1)
     if length < 1:
         return first
-    suffixes = (_short("\n".join((*parts, str(turn))))[:length] for turn in range(_SUFFIXES))
+    suffixes = (suffix_of(*parts, str(turn))[:length] for turn in range(_SUFFIXES))
     return tuple(dict.fromkeys((*first, *(f"{plain}_{suffix}" for suffix in suffixes))))
 
 
-def _short(text: str) -> str:
+def suffix_of(*parts: str) -> str:
     """Return a digest in lower-case letters and digits, since case does not tell names apart."""
-    return b32encode(hashlib.sha256(text.encode()).digest()).decode().lower()
+    digest = hashlib.sha256("\n".join(parts).encode()).digest()
+    return b32encode(digest).decode().lower()[:_SUFFIX]
 
 
 def is_hand_made(name: str, docker_name: str) -> bool:

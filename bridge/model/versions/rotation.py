@@ -5,13 +5,9 @@ It is the field ``rotation`` of the log, the status page, the metrics' exemplars
 
 from __future__ import annotations
 
-import hashlib
-from base64 import b32encode
-
 from bridge.model.versions.labels import source_label
+from bridge.model.versions.names import suffix_of
 from bridge.model.versions.source import ONE_LIFE, Identity
-
-_SUFFIX = 4
 
 
 def rotation_of(instance: str, secret: str, identity: Identity) -> str:
@@ -30,5 +26,4 @@ def rotation_of(instance: str, secret: str, identity: Identity) -> str:
     """
     parts = [instance, source_label(identity.source), identity.path_created]
     parts += [] if identity.path_created == ONE_LIFE else [identity.created]
-    digest = hashlib.sha256("\n".join(parts).encode()).digest()
-    return f"{secret}@{identity.version}-{b32encode(digest).decode().lower()[:_SUFFIX]}"
+    return f"{secret}@{identity.version}-{suffix_of(*parts)}"
