@@ -191,7 +191,7 @@ class Applier:
             case Annotate():
                 return self._annotate(action)
             case RollService():
-                return self._roll(action)
+                return self._write_service(action, partial(swapped, swaps=action.swaps))
             case WakeUpdater():
                 return self._wake(action)
             case RemoveSecret():
@@ -273,9 +273,6 @@ class Applier:
             return False
         self._written.update(map(id, records))
         return True
-
-    def _roll(self, action: RollService) -> Outcome:
-        return self._write_service(action, lambda spec: swapped(spec, action.swaps))
 
     def _wake(self, action: WakeUpdater) -> Outcome:
         def change(spec: dict[str, Any]) -> dict[str, Any]:

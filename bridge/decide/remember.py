@@ -53,6 +53,7 @@ def remember(
         with_generations(t, generations_of(t, generations)) if t.secret.leased else t
         for t in targets
     ]
+    events = (event for mirror in known.mirrors for event in mirror.events)
     return Memory(
         seen=_seen(targets, memory, now),
         watches=_watches(known),
@@ -66,7 +67,7 @@ def remember(
         },
         vanished=vanished(known),
         lease_ends=lease_ends(known),
-        dates=_dates(known),
+        dates=memory.all_since(events, now),
         met=_met(known),
     )
 
@@ -104,12 +105,6 @@ def _rolls(
                 place = (outcome.action.service_id, swap.to_id)
                 rolls[place] = (*rolls.get(place, ())[-9:], now)
     return rolls
-
-
-def _dates(known: Context) -> Mapping[tuple[str, float], float]:
-    """Return when what has a date happened by our clock."""
-    events = (event for mirror in known.mirrors for event in mirror.events)
-    return known.memory.all_since(events, known.now)
 
 
 def _met(known: Context) -> Mapping[tuple[str, float], float]:

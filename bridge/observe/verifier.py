@@ -38,10 +38,6 @@ class _Course:
     found: Verified = OPEN
 
 
-def _due(known: tuple[Verification, _Course]) -> float:
-    return known[1].due
-
-
 class Verifier:
     """Runs verifications, a few at a time.
 
@@ -84,7 +80,7 @@ class Verifier:
                     attempt.give_up()
             for verification in kept:
                 self._courses.setdefault(verification, _Course())
-            for verification, course in sorted(self._courses.items(), key=_due):
+            for verification, course in sorted(self._courses.items(), key=lambda pair: pair[1].due):
                 self._go_on(verification, course)
 
     def _go_on(self, verification: Verification, course: _Course) -> None:

@@ -97,18 +97,17 @@ class PlanFile:
         """Return in which way what would be done now is not this plan; empty where it is."""
         if (self.instance, self.configuration) != (now.instance, now.configuration):
             return ["the configuration is not the one that it was made with"]
-        return list(self._differing(now))
-
-    def _differing(self, now: PlanFile) -> Iterator[str]:
+        lines: list[str] = []
         for key, planned in self.by_name.items():
             found = now.by_name.get(key)
             if found is None:
-                yield f"no longer due: {planned}"
+                lines.append(f"no longer due: {planned}")
             else:
-                yield from _changed(planned, found)
+                lines.extend(_changed(planned, found))
         for key, found in now.by_name.items():
             if key not in self.by_name and found.kind not in _LATER:
-                yield f"due now and not in the plan: {found}"
+                lines.append(f"due now and not in the plan: {found}")
+        return lines
 
     def write(self) -> str:
         """Return the file's content."""
