@@ -101,7 +101,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         _report_failed_rollback(rollout, binding)
     elif mark.by != By.OPERATOR:
         rollout.report(name, State.DEGRADED, REASONS[mark.by], message)
-    elif found.state != State.DEGRADED:
+    elif found.state != State.DEGRADED and not rollout.service.torn:  # which may hide a failure
         rollout.hold(binding.held(Reason.SET_ASIDE, message))
         _report_failed_rollback(rollout, binding)
     else:

@@ -79,9 +79,10 @@ def _known(rollout: ServiceRollout) -> RolloutStatus:
         status = _open(rollout)
     else:
         status = replace(rollout.status, phase=_closed(rollout, deferred))
+    unhealthy = any(c.reason == Reason.SERVICE_UNHEALTHY for c in rollout.conditions.values())
     for binding in rollout.bindings.values():
         conditions.report_quarantine(rollout, binding)
-    return status
+    return replace(status, unhealthy=unhealthy)
 
 
 def _closed(rollout: ServiceRollout, deferred: _Changes) -> Phase:

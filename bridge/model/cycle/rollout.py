@@ -64,6 +64,7 @@ class RolloutStatus:
     Attributes:
         changes: The versions in its spec whose rollout is open.
         lacks_tasks: Whether fewer tasks run on its spec than it should have.
+        unhealthy: Whether its tasks or its verification fail, whatever its secrets report first.
         in_flight: Whether it counts towards ``max_in_flight`` (I7).
         baked_at: When its present tasks will have baked; None unless they have converged.
     """
@@ -71,5 +72,6 @@ class RolloutStatus:
     phase: Phase
     changes: tuple[SecretChange, ...] = ()
     lacks_tasks: bool = False
+    unhealthy: bool = False
     in_flight: bool = False
     baked_at: float | None = None

@@ -5,10 +5,11 @@ People revoke credentials on these answers, so any doubt means no.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from bridge.decide.versions.marks import failed_lately
 from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
 from bridge.model.stored.secret_version import SecretVersion
@@ -20,7 +21,10 @@ _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTI
 
 
 def complete_version(
-    condition: Condition, mirrors: Sequence[SecretVersion], swarm: SwarmView
+    condition: Condition,
+    mirrors: Sequence[SecretVersion],
+    swarm: SwarmView,
+    rollouts: Mapping[str, RolloutStatus],
 ) -> SecretVersion | None:
     """Return the version that every service of a secret has baked on and is healthy on.
 
@@ -30,6 +34,9 @@ def complete_version(
     used = [m for m in mirrors if m.id in swarm.services_by_secret or m.id in swarm.live_ids]
     used = used or [mirror for mirror in mirrors if not mirror.outlived][:1]
     if len(used) != 1 or _is_in_doubt(condition, used[0], swarm):
+        return None
+    statuses = (rollouts[each.name] for each in condition.services if each.name in rollouts)
+    if any(status.unhealthy or status.phase == Phase.UNKNOWN for status in statuses):
         return None
     return used[0] if all(_runs(each, used[0], swarm) for each in condition.services) else None
 

@@ -71,7 +71,7 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
             unresolved[name] = condition.reason
             continue
         secret = _Secret(condition, secrets.get(name), mirrors, world, causes.get(name))
-        status = secret.status(hand_made.get(name, ())) if secret.was_read else None
+        status = secret.status(plan, hand_made.get(name, ())) if secret.was_read else None
         documents[SECRETS + name] = status
         for path in dict.fromkeys(secret.paths()):
             paths[path] += (name,)
@@ -144,9 +144,9 @@ class _Secret:
             else:
                 yield _path(source)
 
-    def status(self, hand_made: Sequence[DockerSecret]) -> SecretStatus:
+    def status(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> SecretStatus:
         """Return the document. A hand-made version in use may hold the former value."""
-        status, users = self._status(), self.world.swarm.services_by_secret
+        status, users = self._status(plan), self.world.swarm.services_by_secret
         if not hand_made:
             return status
         left = sorted({service.name for each in hand_made for service in users.get(each.id, ())})
@@ -156,9 +156,9 @@ class _Secret:
         summary, to_do = wording.left_behind([each.name for each in hand_made], left)
         return replace(status, rollout="held" if left else "idle", summary=summary, to_do=to_do)
 
-    def _status(self) -> SecretStatus:
+    def _status(self, plan: Plan) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
-        complete = complete_version(condition, self.mirrors, swarm)
+        complete = complete_version(condition, self.mirrors, swarm, plan.rollouts)
         seen = _current(self.rotate_on or self.source, self.world.vault)
         is_current = complete is not None and (self.source.leased or _version(complete) == seen)
         status = SecretStatus(

@@ -22,6 +22,7 @@ from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, 
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
     BORN,
+    NOW,
     PATH,
     created,
     desired_of,
@@ -114,6 +115,18 @@ CASES = {
 def test_one_secret(case):
     world, version, current, *expected = CASES[case]
     assert list(results(world, version, current)) == expected
+
+
+@pytest.mark.parametrize("torn", [False, True])
+@pytest.mark.parametrize("by", [By.FAILURE, By.OPERATOR])
+def test_a_rollback_target_on_which_tasks_crash_is_not_complete(by, torn):
+    api = service_of("api", "db_v1", update_started=NOW - 3600, torn=torn)
+    crashed = {"slot": 1, "state": "failed", "desired_state": "shutdown"}
+    tasks = [task_of(api, "db_v1", number=n, seen=NOW - 10 * n, **crashed) for n in (2, 3)]
+    marked = {aside_label("id-api"): Quarantine(by, BORN, "why").write()}
+    secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=marked)]
+    world = world_of(document(2), secrets, [api], [task_of(api, "db_v1", slot=1), *tasks])
+    assert "done" not in results(world, 1, 2)
 
 
 @pytest.mark.parametrize(("age", "result"), [(75, "done"), (76, "away"), (-60, "away")])

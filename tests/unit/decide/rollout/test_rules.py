@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.errors import Exit
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
@@ -13,6 +14,7 @@ from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
+from bridge.report.status.exits import exit_code
 from tests.support.builders import (
     LIVES,
     NOW,
@@ -94,11 +96,12 @@ def test_the_plan_carries_the_phase(phase, first, second, on, service, in_flight
     assert (plan.rollouts["api"].phase, plan.rollouts["api"].in_flight) == (phase, in_flight)
 
 
-@pytest.mark.parametrize(("by", "state"), [(By.FAILURE, State.DEGRADED), (By.OPERATOR, State.HELD)])
-def test_an_inconsistent_read_does_not_hide_a_quarantine(by, state):
+@pytest.mark.parametrize(("by", "code"), [(By.FAILURE, Exit.ROLL_FAILED), (By.OPERATOR, Exit.HELD)])
+def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
     secrets, api = versions("db", GOOD, aside(by)), service_of("api", "db_v1", torn=True)
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api]))
-    assert (plan.conditions[0].state, sent(plan)) == (state, [])
+    assert (exit_code(plan), sent(plan)) == (code, [])
+    assert plan.conditions[0].state != State.HELD  # that would announce a recovery from a failure
 
 
 def suspected_by_api(first=GOOD, second=(), on="db_v1", **api):
