@@ -16,6 +16,7 @@ from bridge.model.cycle.changes import Change, ChangeKind, Forecast, Move
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
+from bridge.model.swarm.view import grouped
 from bridge.report.remedies import remedy
 from bridge.report.terminal.colours import DONE, FAILED, HELD, ROLLING
 from bridge.report.terminal.rows import Row, counted, few, print_rows, print_words
@@ -266,12 +267,12 @@ def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
     summed: list[tuple[Row, str]] = []
     if len(rolls) > MANY:
         changes = [change for change in changes if change.kind != ChangeKind.ROLL]
-        summed = [(row, str(rolls[0].reason)) for row in _summed_rows(rolls)]
-    whys = {change.name: str(change.reason) for change in changes}
-    single = [(row, whys[row.name]) for row in _change_rows(changes, verbose=False)]
+        by_reason = grouped((change.reason, change) for change in rolls)
+        summed = [(row, why) for why, group in by_reason.items() for row in _summed_rows(group)]
+    single = zip(_change_rows(changes, verbose=False), (c.reason for c in changes), strict=True)
     yield "| | what | change | why |"
     yield "| --- | --- | --- | --- |"
-    for row, why in single + summed:
+    for row, why in (*single, *summed):
         yield f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |"
 
 

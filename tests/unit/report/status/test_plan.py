@@ -12,6 +12,7 @@ from bridge.model.configuration.desired import Grant
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason
 from bridge.report.status.plan import plan_markdown, print_plan
 from tests.support.builders import (
     BORN,
@@ -103,3 +104,12 @@ def test_secrets_with_the_same_cause_are_one_row() -> None:
     assert lines[0].startswith("  ! 12 secrets  VaultUnreachable: Vault is sealed (shop_")
     assert lines[-1] == "No changes: 12 held."
     assert "  ! edge_tls_key " in _text((report.plan, forecast), verbose=True)
+
+
+def test_each_summed_row_of_a_merge_request_has_its_own_reason():
+    _, forecast = _planned(*(f"api{n}" for n in range(25)))
+    *others, last = forecast.changes
+    changes = (*others, replace(last, reason=Reason.GOING_BACK))
+    rows = plan_markdown(replace(forecast, changes=changes), max_in_flight=1).splitlines()
+    found = [(row.split("`")[1], row.split()[-2]) for row in rows if row.startswith("| ~")]
+    assert found == [("24 services", "NewVersion"), ("1 service", "GoingBack")]
