@@ -251,10 +251,8 @@ def _paused(found: Sequence[Generation], due: Due, known: Context, *, dead: bool
 
 def _asked_by(newest: SecretVersion, swarm: SwarmView) -> str:
     """Return why an operator wants the newest generation replaced; empty where none does."""
-    wish = swarm.wishes.get(newest.secret)
-    if wish is None or wish.do != Do.ROTATE or wish.refused:
-        return ""
-    if newest.identity.version > (wish.to or 0):
+    wish = swarm.wish_to(Do.ROTATE, newest.secret)
+    if wish is None or newest.identity.version > (wish.to or 0):
         return ""
     return "an operator asked for it" + (f": {wish.why}" if wish.why else "")
 

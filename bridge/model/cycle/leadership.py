@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -130,11 +131,14 @@ def read_seen(text: str) -> Seen:
     """Return what ``write_seen`` wrote; damaged entries and unknown reasons are left out."""
     found: dict[str, Unusable] = {}
     try:
-        for name, (reason, message, everywhere, version) in json.loads(text).items():
+        entries = json.loads(text).items()
+    except (ValueError, AttributeError):
+        return found
+    for name, entry in entries:
+        with suppress(ValueError, TypeError):
+            reason, message, everywhere, version = entry
             number = None if version is None else int(version)
             found[name] = Unusable(Reason(reason), str(message), bool(everywhere), version=number)
-    except (ValueError, TypeError, AttributeError):
-        return found
     return found
 
 

@@ -227,6 +227,8 @@ def test_damaged_heartbeats_are_read_as_far_as_they_make_sense() -> None:
     assert read_seen("") == {}
     assert read_seen("[1]") == {}
     assert read_seen('{"db": ["NoSuchReason", "", false]}') == {}
+    later = '{"db": ["NoSuchReason", "", false, 1], "key": ["PathMissing", "", false, 1]}'
+    assert set(read_seen(later)) == {"key"}
     assert Holder.read({}) is None
 
 
