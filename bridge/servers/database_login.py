@@ -147,7 +147,7 @@ def _mysql(precheck: Precheck, user: str, password: str) -> None:
             write_timeout=int(TIMEOUT),
         )
     except pymysql.err.MySQLError as error:
-        number, text = (*error.args, 0, "")[:2]
+        number, text = error.args[:2] if len(error.args) > 1 else (0, str(error))
         if number in _DENIED:
             text = f"{text}: either the user is not for the bridge's host, or its password is wrong"
             hint = "let the role create users for that host too, or take `precheck` out"

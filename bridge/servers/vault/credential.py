@@ -139,7 +139,7 @@ class Credential:
                 assert_never(self._auth)
 
     def _unwrap(self, auth: AppRole, content: bytes) -> None:
-        """Return the secret id. A wrapped one is unwrapped once, and then kept in memory."""
+        """Keep the secret id in memory; a wrapped one is unwrapped only once."""
         text = text_of(content)
         if not auth.secret_id_wrapped:
             self._unwrapped = content, text

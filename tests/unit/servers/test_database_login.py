@@ -56,6 +56,11 @@ def test_a_server_that_says_nothing_of_it(
         answer(monkeypatch, error)
 
 
+def test_an_error_without_a_number_keeps_its_words(monkeypatch):
+    with pytest.raises(VaultRefused, match="Packet sequence"):
+        answer(monkeypatch, pymysql.err.InternalError("Packet sequence number wrong"))
+
+
 def test_a_role_that_makes_certificates_or_keys_cannot_be_tried() -> None:
     with pytest.raises(VaultRefused, match="take `precheck` out"):
         log_in(ASKED, {"username": "v-api", "rsa_private_key": "c4n4ry"})
