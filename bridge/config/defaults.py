@@ -13,6 +13,7 @@ from bridge.config.secrets import Lease
 from bridge.keys.base import Model
 from bridge.keys.values import Digits, Mode
 from bridge.sources import kinds
+from bridge.sources.validation import mapping
 
 
 class DefaultFile(Model):
@@ -48,8 +49,7 @@ def fill_in(data: dict[str, Any]) -> None:
     except ValidationError:
         return
     file, lease = defaults.get("service") or {}, defaults.get("lease") or {}
-    secrets = data.get("secrets")
-    for secret in secrets.values() if isinstance(secrets, dict) else ():
+    for secret in mapping(data.get("secrets")).values():
         if not isinstance(secret, dict):
             continue
         if file and isinstance(secret.get("services"), dict):
@@ -71,9 +71,8 @@ def _drop_empty_sections(data: dict[str, Any]) -> None:
     """Take ``poll:`` with nothing below it as absent, as Compose does."""
     for key in [key for key, value in data.items() if value is None]:
         del data[key]
-    secrets = data.get("secrets")
-    for secret in secrets.values() if isinstance(secrets, dict) else ():
-        services = secret.get("services") if isinstance(secret, dict) else None
+    for secret in mapping(data.get("secrets")).values():
+        services = mapping(secret).get("services")
         if isinstance(services, dict):
             services.update({name: {} for name, file in services.items() if file is None})
             for files in services.values():

@@ -17,10 +17,6 @@ from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 
 
-def _schema() -> dict[str, Any]:
-    return _schema_of(kinds.KINDS)
-
-
 @cache
 def _schema_of(known: tuple[AnyKind, ...]) -> dict[str, Any]:
     return document_model(known).model_json_schema()
@@ -28,7 +24,7 @@ def _schema_of(known: tuple[AnyKind, ...]) -> dict[str, Any]:
 
 def json_schema() -> dict[str, Any]:
     """Return the configuration's JSON Schema, for editors."""
-    schema = copy.deepcopy(_schema())
+    schema = copy.deepcopy(_schema_of(kinds.KINDS))
     docs = _docstrings()
     for model in (schema, *schema["$defs"].values()):
         for name, field in model["properties"].items():
@@ -79,7 +75,7 @@ def _as_written(field: dict[str, Any]) -> dict[str, Any]:
 
 def keys_at(place: tuple[str | int, ...]) -> list[str]:
     """Return the keys that may stand at a place, for suggestions; empty where any may."""
-    schema = _schema()
+    schema = _schema_of(kinds.KINDS)
     found = [schema]
     for part in place:
         found = [

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from bridge.config.unlisted import Discovery, Tree
 from bridge.config.validation_errors import translated
 from bridge.config.vault_status import own_paths
 from bridge.errors import ConfigError, Problem
+from bridge.keys.values import in_folder
 from bridge.model.configuration.desired import (
     Content,
     Decode,
@@ -151,7 +153,8 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
     fill_from(data, environ)
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
-    return SwarmPart(str(instance), _docker(docker, _from(Path(file).absolute().parent)))
+    at = partial(in_folder, Path(file).absolute().parent)
+    return SwarmPart(str(instance), _docker(docker, at))
 
 
 def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
@@ -343,7 +346,7 @@ def _lease(lease: Lease, namespace: str) -> LeaseRules:
 
 def _settings(document: schema.Document, folder: Path) -> Settings:
     """Make the settings; relative paths are meant from the configuration file's folder."""
-    vault, at = document.vault, _from(folder)
+    vault, at = document.vault, partial(in_folder, folder)
     audit = _audit(document.audit, at) if document.audit else None
     policy = vault.policy or name_in_vault(document.instance)
     trigger = document.poll.trigger
@@ -377,16 +380,6 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
     )
 
 
-def _from(folder: Path) -> Callable[[str | None], str]:
-    """Return what makes paths absolute that are meant from a folder; empty ones stay so."""
-
-    def at(path: str | None) -> str:
-        # Path.expanduser fails where there is no such home.
-        return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111
-
-    return at
-
-
 def _docker(docker: schema.Docker, at: Callable[[str | None], str]) -> DockerSettings:
     return DockerSettings(
         host=docker.host,
@@ -398,11 +391,8 @@ def _docker(docker: schema.Docker, at: Callable[[str | None], str]) -> DockerSet
 
 
 def _audit(audit: schema.Audit, at: Callable[[str | None], str]) -> AuditSettings:
-    key, file, hold = audit.transit, at(audit.file), audit.on_failure == "hold"
-    if key is None:
-        return AuditSettings(file, hold)
-    transit = TransitKey(mount=key.mount, key=key.key, every=key.every, interval=key.interval)
-    return AuditSettings(file, hold, transit)
+    transit = TransitKey(**dict(audit.transit)) if audit.transit else None
+    return AuditSettings(at(audit.file), audit.on_failure == "hold", transit)
 
 
 def _http(http: schema.Http, at: Callable[[str | None], str]) -> HttpSettings:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Literal
 from urllib.parse import unquote, urlsplit
@@ -11,9 +10,10 @@ from urllib.parse import unquote, urlsplit
 from pydantic import BeforeValidator, Field
 
 from bridge.keys.base import Model, Text
-from bridge.keys.values import Count, DatabaseUrl, Interval, ProbeUrl
+from bridge.keys.values import Count, DatabaseUrl, Interval, ProbeUrl, in_folder
 from bridge.model.configuration.precheck import Engine, Precheck, Tls
 from bridge.model.configuration.probe import Probe
+from bridge.sources.validation import Mistakes, mapping
 
 
 class Verify(Model):
@@ -70,15 +70,11 @@ def precheck_of(login: Login, folder: Path) -> Precheck:
         port=parts.port or PORTS[engine],
         database=unquote(parts.path.strip("/")),
         tls=Tls(login.sslmode) if login.sslmode else default,
-        ca_file=_at(folder, login.ca_file),
+        ca_file=in_folder(folder, login.ca_file),
     )
 
 
 PORTS = {Engine.POSTGRESQL: 5432, Engine.MYSQL: 3306}
-
-
-def _at(folder: Path, path: str | None) -> str:
-    return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111 - as in ``load``
 
 
 def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
@@ -88,7 +84,7 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
             services=services,
             http=one.http or "",
             expect=one.expect or 200,
-            ca_file=_at(folder, one.ca_file),
+            ca_file=in_folder(folder, one.ca_file),
             command=tuple(one.exec or ()),
             interval=one.interval,
             timeout=one.timeout,
@@ -98,11 +94,10 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
     )
 
 
-def contradictions_of(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
+def contradictions_of(data: dict[str, Any]) -> Mistakes:
     """Yield the mistakes that lie between the keys of one probe."""
-    verify = data.get("verify")
-    for services, one in verify.items() if isinstance(verify, dict) else ():
-        given = one if isinstance(one, dict) else {}
+    for services, one in mapping(data.get("verify")).items():
+        given = mapping(one)
         if ("http" in given) == ("exec" in given):
             yield ("verify", services), "exactly one of `http` and `exec` is needed"
         for key in ("expect", "ca_file"):

@@ -6,7 +6,7 @@ and the user sees every mistake at once.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.config.files import files_in, for_its_kind, mistakes_in_files
@@ -23,6 +23,7 @@ from bridge.model.swarm.service import place_of, short_target
 from bridge.model.versions.names import name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
+from bridge.sources.validation import mapping
 
 
 def contradictions(source: Source) -> list[Problem]:
@@ -36,7 +37,7 @@ def doubts(source: Source, address: str) -> tuple[str, ...]:
     if is_plain_and_remote(address):
         message = "tokens and values cross the network in clear text: use https://"
         found.append((("vault", "address"), message))
-    if not (_mapping(source.data.get("secrets")) or source.data.get("trees")):
+    if not (mapping(source.data.get("secrets")) or source.data.get("trees")):
         found.append((("secrets",), "no secret is named, so there is nothing to do"))
     found += [(key, "no file matches this pattern") for key in source.unmatched]
     found += _differing(source.data)
@@ -51,7 +52,7 @@ def _differing(data: dict[str, Any]) -> Found:
     for key, files in _matches(data, ("secrets", "*", "services", "*")):
         if not isinstance(files, list):
             continue
-        fields = [{k: v for k, v in _mapping(file).items() if k != "target"} for file in files]
+        fields = [{k: v for k, v in mapping(file).items() if k != "target"} for file in files]
         last = {str(each.get("file")): each for each in fields}
         if any(each != last[str(each.get("file"))] for each in fields):
             message = (
@@ -62,7 +63,7 @@ def _differing(data: dict[str, Any]) -> Found:
 
 
 def _exposed(data: dict[str, Any]) -> Found:
-    http = _mapping(data.get("http"))
+    http = mapping(data.get("http"))
     try:
         host, _ = listen_address(str(http.get("listen", "")))
     except ValueError:
@@ -81,7 +82,7 @@ def _exposed(data: dict[str, Any]) -> Found:
 
 
 def _docker(data: dict[str, Any]) -> Found:
-    docker = _mapping(data.get("docker"))
+    docker = mapping(data.get("docker"))
     try:
         host = docker_host(str(docker.get("host", "")))
     except ValueError:
@@ -96,24 +97,21 @@ def _docker(data: dict[str, Any]) -> Found:
     yield from _pair("docker", docker)
 
 
-def _vault(data: dict[str, Any]) -> Found:
-    yield from _pair("vault", _mapping(data.get("vault")))
+def _certificates(data: dict[str, Any]) -> Found:
+    for section in ("vault", "http"):
+        yield from _pair(section, mapping(data.get(section)))
 
 
-def _http(data: dict[str, Any]) -> Found:
-    yield from _pair("http", _mapping(data.get("http")))
-
-
-def _pair(section: str, given: dict[str, Any]) -> Found:
+def _pair(section: str, given: Mapping[str, Any]) -> Found:
     for one, other in (("cert_file", "key_file"), ("key_file", "cert_file")):
         if one in given and other not in given:
             yield (section, one), f"it needs `{other}` beside it"
 
 
 def _windows(data: dict[str, Any]) -> Found:
-    windows = _mapping(data.get("rollout")).get("windows")
+    windows = mapping(data.get("rollout")).get("windows")
     for place, window in enumerate(windows if isinstance(windows, list) else ()):
-        allow, zone = _mapping(window).get("allow"), _mapping(window).get("tz", "UTC")
+        allow, zone = mapping(window).get("allow"), mapping(window).get("tz", "UTC")
         if isinstance(allow, str) and isinstance(zone, str):
             try:
                 Window.read(allow, zone)
@@ -123,7 +121,7 @@ def _windows(data: dict[str, Any]) -> Found:
 
 def _names(data: dict[str, Any]) -> Found:
     first: dict[str, str] = {}
-    for name in _mapping(data.get("secrets")):
+    for name in mapping(data.get("secrets")):
         before = first.setdefault(name.lower(), name)
         if before != name:
             message = f"it differs from `{before}` only in case, which Docker takes for one name"
@@ -132,14 +130,14 @@ def _names(data: dict[str, Any]) -> Found:
 
 def _given(secret: object) -> list[AnyKind]:
     """Return the kinds of sources that a secret names; a key with nothing below it is absent."""
-    return [kind for kind in kinds.KINDS if _mapping(secret).get(kind.key) is not None]
+    return [kind for kind in kinds.KINDS if mapping(secret).get(kind.key) is not None]
 
 
 def _origins(data: dict[str, Any]) -> Found:
     keys = [f"`{kind.key}`" for kind in kinds.KINDS]
     # It begins as in earlier releases, for whoever matches the text.
     needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
-    for name, secret in _mapping(data.get("secrets")).items():
+    for name, secret in mapping(data.get("secrets")).items():
         given = [kind.key for kind in _given(secret)]
         if len(given) != 1:
             what = f"found {' and '.join(given)}" if given else "none is given"
@@ -152,7 +150,7 @@ def _kinds(data: dict[str, Any]) -> Found:
     Where several are named, the first is asked: what they say of one content would contradict.
     """
     by_kind: dict[str, dict[str, dict[str, Any]]] = {kind.key: {} for kind in kinds.KINDS}
-    for name, secret in _mapping(data.get("secrets")).items():
+    for name, secret in mapping(data.get("secrets")).items():
         for kind in _given(secret)[:1]:
             by_kind[kind.key][name] = secret
             yield from kind.mistakes(name, for_its_kind(secret), data)
@@ -164,8 +162,8 @@ def _trees(data: dict[str, Any]) -> Found:
     """Ask the kind of a tree's paths what is wrong with it, as if it were one secret."""
     trees = data.get("trees")
     for number, tree in enumerate(trees if isinstance(trees, list) else ()):
-        kv = {"field": field} if (field := _mapping(tree).get("field")) else {}
-        secret = {**_mapping(tree), "kv": kv}
+        kv = {"field": field} if (field := mapping(tree).get("field")) else {}
+        secret = {**mapping(tree), "kv": kv}
         for (_, _, *key), message in kinds.KINDS[0].mistakes("", secret, data):
             yield ("trees", number, *key[key[0] == "kv" :]), message
 
@@ -173,12 +171,12 @@ def _trees(data: dict[str, Any]) -> Found:
 def _lease_rules(data: dict[str, Any]) -> Found:
     leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
     users = {"lease": leased, "precheck": "`database` and `static`"}
-    for name, secret in _mapping(data.get("secrets")).items():
+    for name, secret in mapping(data.get("secrets")).items():
         given = _given(secret)
         if not given or any(kind.noun.leased for kind in given):
             continue
         for key, others in users.items():
-            if key in _mapping(secret):
+            if key in mapping(secret):
                 message = f"a version from `{given[0].key}` has no lease: this is for {others}"
                 yield ("secrets", name, key), message
 
@@ -186,9 +184,9 @@ def _lease_rules(data: dict[str, Any]) -> Found:
 def _ages(data: dict[str, Any]) -> Found:
     """Compare ``max_age`` with ``rotate_every``, which says when a credential is replaced."""
     default = data.get("max_age")
-    for name, secret in _mapping(data.get("secrets")).items():
-        own = _mapping(secret).get("max_age")
-        every = _seconds(_mapping(_mapping(secret).get("lease")).get("rotate_every"))
+    for name, secret in mapping(data.get("secrets")).items():
+        own = mapping(secret).get("max_age")
+        every = _seconds(mapping(mapping(secret).get("lease")).get("rotate_every"))
         allowed = _seconds(default if own is None else own)
         if every is not None and allowed is not None and allowed < every:
             message = (
@@ -237,8 +235,8 @@ def _folders_of(place: str) -> Iterator[str]:
 
 def _targets(data: dict[str, Any]) -> Found:
     taken: dict[str, _Files] = {}
-    for name, secret in _mapping(data.get("secrets")).items():
-        for service, files in _mapping(_mapping(secret).get("services")).items():
+    for name, secret in mapping(data.get("secrets")).items():
+        for service, files in mapping(mapping(secret).get("services")).items():
             for place, target in _targets_of(name, secret, files):
                 at = (place, "target") if isinstance(files, list) else ("target",)
                 others = taken.setdefault(service, _Files())
@@ -250,7 +248,7 @@ def _targets(data: dict[str, Any]) -> Found:
 
 def _targets_of(name: str, secret: object, files: object) -> Iterator[tuple[int, str]]:
     """Yield the targets of one service's entries, each with its entry's place in the list."""
-    for place, entry in enumerate(map(_mapping, files if isinstance(files, list) else [files])):
+    for place, entry in enumerate(map(mapping, files if isinstance(files, list) else [files])):
         named = [entry["file"]] if "file" in entry else files_in(secret) or [""]
         targets = {entry["target"]} if isinstance(entry.get("target"), str) else set()
         if "target" not in entry:
@@ -269,9 +267,9 @@ def _both(service: str, target: str, other: str, known: str, name: str) -> str:
 
 def _trigger(data: dict[str, Any]) -> Found:
     def place(section: object) -> list[str]:
-        return [str(_mapping(section).get(key, "")).strip("/") for key in ("mount", "path")]
+        return [str(mapping(section).get(key, "")).strip("/") for key in ("mount", "path")]
 
-    trigger = place(_mapping(data.get("poll")).get("trigger"))
+    trigger = place(mapping(data.get("poll")).get("trigger"))
     if not all(trigger):
         return
     for pattern in (("kv",), ("lease", "rotate_on")):
@@ -284,8 +282,7 @@ def _trigger(data: dict[str, Any]) -> Found:
 _RULES = (
     _trigger,
     _docker,
-    _vault,
-    _http,
+    _certificates,
     _windows,
     contradictions_of,
     _names,
@@ -300,14 +297,10 @@ _RULES = (
 )
 
 
-def _mapping(value: object) -> dict[str, Any]:
-    return value if isinstance(value, dict) else {}
-
-
 def _matches(data: object, pattern: tuple[str, ...], at: Key = ()) -> Iterator[tuple[Key, Any]]:
     if not pattern:
         yield at, data
         return
-    here = _mapping(data)
+    here = mapping(data)
     for key in here if pattern[0] == "*" else [pattern[0]] if pattern[0] in here else []:
         yield from _matches(here[key], pattern[1:], (*at, key))

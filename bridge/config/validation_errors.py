@@ -28,7 +28,13 @@ _WORDS = {
     "model_attributes_type": "a mapping is needed",
     "union_tag_not_found": "`method` is needed: token, approle, jwt or cert",
     "union_tag_invalid": "`method` is one of token, approle, jwt, cert",
+    "value_error": "{error}",
+    "greater_than": "a number above {gt} is needed",
+    "greater_than_equal": "a number from {ge} is needed",
+    "too_short": "{min_length} at least",
+    "too_long": "{max_length} at most",
 }
+"""By the type of pydantic's error; its context fills the braces."""
 
 
 def translated(source: Source, error: ValidationError) -> Iterator[Problem]:
@@ -65,18 +71,8 @@ def _words(key: Key, kind: str, detail: Any) -> str:
         if close:
             return f"unknown key; did you mean `{close}`?"
         return f"unknown key; known here: {', '.join(known)}"
-    if kind == "value_error":
-        return str(context["error"])
     if kind == "literal_error":
         return f"one of {str(context['expected']).replace(chr(39), '')} is needed"
-    if kind in {"greater_than_equal", "greater_than"}:
-        least = context.get("ge", context.get("gt"))
-        return f"a number {'from' if 'ge' in context else 'above'} {least} is needed"
-    if kind in {"too_short", "too_long"}:
-        return f"{context.get('min_length', context.get('max_length'))} at {_MOST[kind]}"
     if kind == "dict_type" and key[-1:] == ("services",):
         return "a mapping of services to files is needed, as in `shop_api: {}`"
-    return _WORDS.get(kind) or str(detail["msg"])
-
-
-_MOST = {"too_short": "least", "too_long": "most"}
+    return _WORDS[kind].format_map(context) if kind in _WORDS else str(detail["msg"])

@@ -6,8 +6,10 @@ quotes what was written.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Annotated, Any
 from urllib.parse import SplitResult, urlsplit
 
@@ -86,6 +88,12 @@ def _instance(value: str) -> str:
             " ends with a letter or digit"
         )
     return value
+
+
+def in_folder(folder: Path, path: str | None) -> str:
+    """Return a file's path that is meant from a folder; an empty one stays so."""
+    # Path.expanduser fails where there is no such home.
+    return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111
 
 
 def without_slashes(value: str) -> str:
