@@ -15,6 +15,7 @@ from bridge.check.vault_status import check_status
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.findings import Finding, Level
+from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -29,8 +30,7 @@ def check(
     Args:
         values: Read each current value once, and judge it; none is shown.
     """
-    count = len(desired.secrets)
-    yield Finding(Level.OK, "configuration", f"{count} secret{'s' * (count != 1)}")
+    yield Finding(Level.OK, "configuration", counted(len(desired.secrets), "secret"))
     if settings.http:
         yield from check_http(settings.http)
     yield from check_receivers(settings.notify)

@@ -16,10 +16,11 @@ from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList, Unreadable
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import Ending
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS
 from bridge.observe.vault.pace import Load, pace_of
+from bridge.report.terminal.rows import counted
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
@@ -40,14 +41,10 @@ def check_folders(looked: Units, view: VaultView) -> Iterator[Finding]:
     """
     units: defaultdict[tuple[str, Apart | None], list[Unit]] = defaultdict(list)
     for unit, why in looked.folders:
-        if unit.folder and (why or not any(_is_unreadable(view, source) for source in unit)):
+        if unit.folder and (why or not any(isinstance(view.paths[s], Unreadable) for s in unit)):
             units[unit.folder.mount, why].append(unit)
     for (mount, why), found in units.items():
         yield _together(mount, found) if why is None else _apart(mount, why, found)
-
-
-def _is_unreadable(view: VaultView, source: Source) -> bool:
-    return isinstance(view.paths[source], Unreadable)
 
 
 def check_polling(
@@ -110,7 +107,7 @@ def check_period(
     pace = pace_of(load or Load(requests), settings)
     period = pace.period
     daily = _daily(pace.rps + (1 / trigger.PERIOD if settings.vault.trigger else 0))
-    together = f", in {requests} request{'s' * (requests != 1)}" if requests != paths else ""
+    together = f", in {counted(requests, 'request')}" if requests != paths else ""
     every = duration_text(round(period, 1))
     each = "the one path" if paths == 1 else f"each of {paths} paths"
     message = f"{each} of Vault is asked for every {every}{together}"
@@ -130,11 +127,11 @@ def _together(mount: str, units: list[Unit]) -> Finding:
 
 def _apart(mount: str, why: Apart, units: list[Unit]) -> Finding:
     """Report what is asked for path by path; a note where something can be done about it."""
-    paths, instead = sum(map(len, units)), len(units)
+    paths = sum(map(len, units))
     message = f"{mount}/: each look asks for {paths} paths one by one, since {why}"
     if why in (Apart.NOT_OFFERED, Apart.COSTLIER):
         return Finding(Level.OK, "vault", message)
-    message += f"; {instead} request{'s' * (instead > 1)} would do"
+    message += f"; {counted(len(units), 'request')} would do"
     if why == Apart.NOT_GRANTED:
         kinds = {unit.folder: kind_of(unit.sources[0]) for unit in units}
         rules = (

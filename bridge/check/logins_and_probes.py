@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.probe import Probe, probe_for
+from bridge.model.configuration.probe import probe_for
 from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.attempt import Attempt
 from bridge.servers.database_login import has_driver
@@ -33,23 +33,16 @@ def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]
     """
     known = set(services)
     mapped = dict.fromkeys(m.service for s in desired.secrets for m in s.services)
-    wanted = [
-        (name, probe)
+    probes = {
+        name: probe
         for name in mapped
         if name in known and (probe := probe_for(name, desired.verify))
-    ]
-    if not wanted:
-        return
+    }
     with ThreadPoolExecutor(AT_ONCE) as pool:
-        failures = pool.map(_try, wanted)
-        for (name, probe), failure in zip(wanted, failures, strict=True):
+        failures = pool.map(lambda name: Attempt(probes[name], name).run(), probes)
+        for (name, probe), failure in zip(probes.items(), failures, strict=True):
             where = f"verify.{probe.services}"
             if failure:
                 yield Finding(Level.ERROR, where, f"{name} does not pass: {failure}", Exit.HELD)
             else:
                 yield Finding(Level.OK, where, f"{name} passes")
-
-
-def _try(wanted: tuple[str, Probe]) -> str:
-    name, probe = wanted
-    return Attempt(probe, name).run()

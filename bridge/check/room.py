@@ -8,6 +8,7 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from bridge.report.setup.advice import writable_mounts
+from bridge.report.terminal.rows import counted
 
 Json = Mapping[str, Any]
 
@@ -34,7 +35,7 @@ def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     if not tasks:
         return ""
     are = "node fits" if fitting == 1 else "nodes fit"
-    count = f"{tasks} task{'s' * (tasks != 1)}"
+    count = counted(tasks, "task")
     ports = _host_ports(spec)
     is_global = "Global" in spec["Mode"]
     remedy = "set `update_config: {order: stop-first}`"

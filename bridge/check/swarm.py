@@ -31,6 +31,7 @@ from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.names import is_hand_made
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.report.setup.advice import advice, pinned_by
+from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 
 Json = dict[str, Any]
@@ -46,22 +47,22 @@ def check_swarm(
         seen: What Vault has; None if it gives no usable answer.
     """
     host = settings.docker.host
-    missing = _Missing()
+    notes: list[Finding] = []
     try:
-        _must_be_a_manager(missing.unless_granted(swarm.info), host)
+        _must_be_a_manager(_if_granted(swarm.info, notes), host)
         engine = swarm.version()
-        locked = missing.unless_granted(swarm.autolock)
+        locked = _if_granted(swarm.autolock, notes)
         view = look_at_swarm(swarm, desired.instance, now)
         services = {raw["ID"]: raw for raw in swarm.services()}
         nodes = swarm.nodes()
         names = set(map(_image, services.values()))
-        images = missing.unless_granted(lambda: {name: swarm.image(name) for name in names})
+        images = _if_granted(lambda: {name: swarm.image(name) for name in names}, notes)
     except BridgeError as error:
         yield Finding(Level.ERROR, "docker", str(error), Exit.UNREACHABLE)
         return
     version, api = engine.get("Version"), engine.get("ApiVersion")
     yield Finding(Level.OK, "docker", f"{host} is a swarm manager, engine {version}, API {api}")
-    yield from missing.notes
+    yield from notes
     if locked is False:
         yield Finding(
             Level.NOTE,
@@ -103,23 +104,16 @@ def check_asked(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:
             yield Finding(Level.ERROR, where, f"{hold.reason}: {hold.message}", Exit.HELD)
 
 
-class _Missing:
-    """What was left out since a proxy before the engine does not grant it.
+def _if_granted(look: Callable[[], _T], notes: list[Finding]) -> _T | None:
+    """Return what a look sees; None, with a note, if a proxy before the engine does not grant it.
 
-    Attributes:
-        notes: A finding for each.
+    Raises ``SwarmError``.
     """
-
-    def __init__(self) -> None:
-        self.notes: list[Finding] = []
-
-    def unless_granted(self, look: Callable[[], _T]) -> _T | None:
-        """Return what a look sees; None where we may not look. Raises ``SwarmError``."""
-        try:
-            return look()
-        except NotGranted as error:
-            self.notes.append(Finding(Level.NOTE, "docker", f"not looked at: {error}"))
-            return None
+    try:
+        return look()
+    except NotGranted as error:
+        notes.append(Finding(Level.NOTE, "docker", f"not looked at: {error}"))
+        return None
 
 
 def _must_be_a_manager(info: Json | None, host: str) -> None:
@@ -239,8 +233,7 @@ def _check_mapping(
             message += "; update it yourself after each rotation, or its credential expires"
         yield Finding(Level.WARNING, where, message)
         return
-    count = service.desired_tasks
-    yield Finding(Level.OK, where, f"{count} task{'s' * (count != 1)}")
+    yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
     own = {mirror.id for mirror in view.mirrors_of(instance, secret.name)}
     files = files_of(service, secret.name, mapping.files, own, view, named=secret.content.by_file)
     if files.hold:
