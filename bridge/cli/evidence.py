@@ -6,9 +6,9 @@ import glob
 import os
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, cast
 
@@ -26,8 +26,11 @@ if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.evidence.chain import Check, Line, Record, Verdict
     from bridge.evidence.reader import RecordFilter
+    from bridge.evidence.report import Report
     from bridge.model.configuration.desired import Tree
+    from bridge.model.configuration.settings import TransitKey
     from bridge.model.stored.audit_head import AuditHead
+    from bridge.servers.vault import Vault
 
 
 class NoEvidence(BridgeError):
@@ -91,90 +94,61 @@ def evidence(
     """
     from bridge.evidence.chain import Fault, verify
     from bridge.evidence.reader import RecordFilter
+    from bridge.evidence.report import Report
 
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
     online = not offline and os.access(options.config, os.R_OK)
     found = _configuration(options, needed=online or not files)
     named = files or _default(found)
-    with _asking(found, public_key, offline=offline) as asked:
-        # The swarm comes first: a bridge that runs writes each record before its head.
+    # The swarm comes first: a bridge that runs writes each record before its head.
+    head, compared = _head(found, offline=offline)
+    with _verifying(found, public_key, offline=offline) as (check, verifier):
         begun = bool(files) or Path(named[0]).exists()
         lines = _of_one(list(_lines(named)) if begun else [], found)
-        if not begun and not (asked.head and asked.head.seq):
+        if not begun and not (head and head.seq):
             raise NoEvidence(
                 f"{named[0]} is not there yet: the bridge makes it with its first act",
                 hint="let the bridge that runs read its configuration again (SIGHUP), and rotate"
                 " something",
             )
-        verdict = verify(lines, asked.head, partial=partial, check=asked.check)
+        verdict = verify(lines, head, partial=partial, check=check)
     if public_key and not verdict.signed and not verdict.faults:
         why = "it has signed no record: the log was rewritten, or is not signed yet"
         verdict = replace(verdict, faults=(Fault(str(public_key), why),))
     wanted = RecordFilter(secret, service, since, until)
     _must_be_known(wanted, verdict.records, found)
-    words = [*asked.words, *_signed(verdict, asked.verifier)]
+    words = [compared, *_signed(verdict, verifier)]
     if not verdict.records:
         whose = f" of the instance {found.desired.instance}" if found else ""
         words.append(f"there is no record{whose}: with `audit` set, each act gets one")
-    shown = _Shown(verdict, wanted, words, _limits(found, wanted, verdict.records))
-    _show(shown, options=options, as_csv=as_csv, as_page=as_page)
+    limits = _limits(found, wanted, verdict.records)
+    report = Report(verdict=verdict, wanted=wanted, limits=limits, made=time.time(), checked=words)
+    _show(report, options=options, as_csv=as_csv, as_page=as_page)
     sys.exit(Exit.HELD if verdict.faults else Exit.DONE)
 
 
-@dataclass(frozen=True, slots=True)
-class _Shown:
-    """What to show, and what was found.
+def _show(report: Report, *, options: Options, as_csv: bool, as_page: bool) -> None:
+    from bridge.evidence.report import csv_of, page_of
 
-    Attributes:
-        words: What was verified and what was not.
-        limits: ``max_age`` by secret.
-    """
-
-    verdict: Verdict
-    wanted: RecordFilter
-    words: list[str]
-    limits: Mapping[str, float | None]
-
-    @property
-    def records(self) -> list[Record]:
-        """The records that were asked for."""
-        return [record for record in self.verdict.records if self.wanted.takes(record)]
-
-
-def _show(
-    shown: _Shown,
-    *,
-    options: Options,
-    as_csv: bool,
-    as_page: bool,
-) -> None:
-    from bridge.evidence.report import Report, csv_of, page_of
-
-    verdict = shown.verdict
     if as_page:
-        report = Report(
-            verdict=verdict,
-            wanted=shown.wanted,
-            limits=shown.limits,
-            made=time.time(),
-            checked=shown.words,
-        )
         click.echo(page_of(report), nl=False)
         return
+    verdict = report.verdict
+    records = list(filter(report.wanted.takes, verdict.records))
+    notes = [*report.checked, *verdict.notes]
     if options.as_json:
         faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
-        notes = [*shown.words, *verdict.notes]
         found = {"whole": not faults, "faults": faults, "notes": notes, "signed": verdict.signed}
-        print_json(found | {"records": [dict(record) for record in shown.records]})
+        print_json(found | {"records": [dict(record) for record in records]})
         return
     if as_csv:
-        text = csv_of(shown.records)
+        text = csv_of(records)
         text = encode.terminal(text) if sys.stdout.isatty() else text
         # As bytes: from text in a pipe, click would remove what looks like a colour.
         click.echo(text.encode(errors="backslashreplace"), nl=False)
     else:
-        _print_records(shown.records)
-    for words in (*shown.words, *verdict.notes):
+        _print_records(records)
+    for words in notes:
         say(f"Note: {encode.line(words)}", err=True)
     for fault in verdict.faults:
         say(f"Not whole: {encode.line(str(fault))}", err=True)
@@ -312,44 +286,20 @@ def _is_of(tree: Tree, name: str, source: str) -> bool:
 # --- what is asked --------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class _Asked:
-    """The answers of the swarm and of Vault.
-
-    Attributes:
-        head: The head in the swarm; None if it is not known.
-        check: Verifies a signature; None if none can be verified.
-        words: What was verified at the end of the chain, and what was not.
-        verifier: Who verifies the signatures; empty if nobody does.
-    """
-
-    head: AuditHead | None
-    check: Check | None
-    words: list[str]
-    verifier: str = ""
-
-
 @contextmanager
-def _asking(
+def _verifying(
     found: Configuration | None, public_key: str | None, *, offline: bool
-) -> Iterator[_Asked]:
-    words: list[str] = []
-    head = None
-    if found is None or offline:
-        why = "" if offline else ": no configuration was found, name it with -c"
-        words.append(f"the end of the chain was not compared with the swarm{why}")
-    else:
-        head, said = _head(found)
-        words.append(said)
+) -> Iterator[tuple[Check | None, str]]:
+    """Yield what verifies a signature, and who does it; None and empty if nobody can."""
     if public_key:
-        check = _by_key(public_key)
-        yield _Asked(head, check, words, f"the public key in {public_key}")
-        return
-    if found is None or offline or found.settings.audit is None or not found.settings.audit.transit:
-        yield _Asked(head, None, words)
-        return
-    with _by_vault(found) as check:
-        yield _Asked(head, check, words, f"Vault at {found.settings.vault.address}")
+        yield _by_key(public_key), f"the public key in {public_key}"
+    elif found and not offline and (audit := found.settings.audit) and audit.transit:
+        from bridge.servers.vault import Vault
+
+        with closing(Vault(found.settings.vault)) as vault:
+            yield _by_vault(vault, audit.transit), f"Vault at {found.settings.vault.address}"
+    else:
+        yield None, ""
 
 
 def _signed(verdict: Verdict, verifier: str) -> list[str]:
@@ -363,7 +313,11 @@ def _signed(verdict: Verdict, verifier: str) -> list[str]:
     return [f"{words}; those after it are not signed yet" if more else words]
 
 
-def _head(found: Configuration) -> tuple[AuditHead | None, str]:
+def _head(found: Configuration | None, *, offline: bool) -> tuple[AuditHead | None, str]:
+    """Return the head in the swarm, if it is known, and in words whether the end is compared."""
+    if found is None or offline:
+        why = "" if offline else ": no configuration was found, name it with -c"
+        return None, f"the end of the chain was not compared with the swarm{why}"
     from bridge.errors import SwarmError
     from bridge.model.stored.audit_head import AUDIT, AuditHead
     from bridge.model.versions.names import state_config_name
@@ -398,21 +352,12 @@ _WITHOUT_VAULT = (
 )
 
 
-@contextmanager
-def _by_vault(found: Configuration) -> Iterator[Callable[[str, str], str]]:
-    from bridge.servers.vault import Vault
+def _by_vault(vault: Vault, key: TransitKey) -> Check:
+    def check(text: str, signature: str) -> str:
+        try:
+            valid = vault.transit.is_valid(key, text, signature)
+        except VaultUnreachable as error:
+            raise VaultUnreachable(error.message, hint=_WITHOUT_VAULT) from None
+        return "" if valid else "Vault says that it is not one of its key"
 
-    audit = found.settings.audit
-    assert audit is not None  # noqa: S101 - or nothing is asked
-    key = audit.transit
-    assert key is not None  # noqa: S101
-    with closing(Vault(found.settings.vault)) as vault:
-
-        def check(text: str, signature: str) -> str:
-            try:
-                valid = vault.transit.is_valid(key, text, signature)
-            except VaultUnreachable as error:
-                raise VaultUnreachable(error.message, hint=_WITHOUT_VAULT) from None
-            return "" if valid else "Vault says that it is not one of its key"
-
-        yield check
+    return check
