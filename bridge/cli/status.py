@@ -243,23 +243,19 @@ def _shown(
     """
     from bridge.operate.daemon_client import plan_beside
 
-    leases = _has_leases(configuration.desired)
+    if ask_vault:
+        return _with_vault(configuration, None)
+    # Only Vault knows how long leases last.
+    leases = any(secret.leased or secret.content.lease for secret in configuration.desired.secrets)
     # With `auto`, the swarm may learn of a write to Vault only half a minute later.
     lags = configuration.settings.poll_interval is None and not slow
-    if inferred and not (ask_vault or leases or lags):
+    if inferred and not (leases or lags):
         return _Shown(inferred)
-    beside = None if ask_vault else plan_beside(configuration, asking(configuration), fresh=lags)
-    if beside:
+    if beside := plan_beside(configuration, asking(configuration), fresh=lags):
         return _Shown(*beside[1:])
-    if inferred and (slow or not leases) and not ask_vault:
+    if inferred and (slow or not leases):
         return _Shown(inferred)
-    planned, ends = _with_vault(configuration, None if ask_vault else inferred)
-    return _Shown(planned, asked=planned is not inferred, ends=ends)
-
-
-def _has_leases(desired: Desired) -> bool:
-    """Return whether there are leases, since only Vault knows how long they last."""
-    return any(secret.leased or secret.content.lease for secret in desired.secrets)
+    return _with_vault(configuration, inferred)
 
 
 def _without_vault(view: SwarmView, desired: Desired, leading: Holder | None, now: float) -> Plan:
@@ -280,7 +276,7 @@ def _without_vault(view: SwarmView, desired: Desired, leading: Holder | None, no
     return replace(planned, conditions=conditions)
 
 
-def _with_vault(configuration: Configuration, otherwise: Plan | None) -> tuple[Plan, float | None]:
+def _with_vault(configuration: Configuration, otherwise: Plan | None) -> _Shown:
     """Plan with both servers; also return when the bridge's own credential for Vault ends.
 
     Args:
@@ -291,5 +287,5 @@ def _with_vault(configuration: Configuration, otherwise: Plan | None) -> tuple[P
         world, planned = loop.plan()
         ends = loop.credential_end()
     if otherwise is not None and world.vault.login_refused:
-        return otherwise, ends
-    return planned, ends
+        return _Shown(otherwise, ends=ends)
+    return _Shown(planned, asked=True, ends=ends)
