@@ -11,9 +11,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from bridge.cli.completion import configured
-from bridge.cli.option_values import seconds
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, console, print_json
+from bridge.cli.shared import Duration, Options, command, console, print_json
 from bridge.errors import Exit, VaultRefused
 
 if TYPE_CHECKING:
@@ -34,14 +33,7 @@ if TYPE_CHECKING:
 @click.option("--dry-run", is_flag=True, help="Show what would be adopted, and write nothing.")
 @click.option("--reason", default="", help="Why, in your words; it is stored and shown.")
 @click.option("--wait", is_flag=True, help="Wait until it is carried out.")
-@click.option(
-    "--timeout",
-    metavar="DURATION",
-    default="10m",
-    show_default=True,
-    callback=seconds,
-    help="How long --wait waits at most.",
-)
+@click.option("--timeout", cls=Duration, default="10m", help="How long --wait waits at most.")
 @click.pass_obj
 def adopt(
     options: Options,
@@ -155,13 +147,8 @@ def _show(found: Mapping[str, tuple[Compared, ...]]) -> None:
         say("Nothing is to be adopted.")
     for name, made in found.items():
         say(name)
-        print_rows(
-            (Row(_mark(each), each.docker.name, _words(name, each)) for each in made), console()
-        )
-
-
-def _mark(each: Compared) -> str:
-    return "=" if each.equal else "-"
+        rows = (Row("=" if e.equal else "-", e.docker.name, _words(name, e)) for e in made)
+        print_rows(rows, console())
 
 
 def _words(name: str, each: Compared) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 
@@ -32,9 +32,13 @@ def check(options: Options, *, values: bool) -> None:
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
     reads no value, and looks for a field by its name, if Vault grants that.
     """
+    exit_with(options, findings_of(options, options.load(), values=values))
+
+
+def exit_with(options: Options, findings: list[Finding]) -> NoReturn:
+    """Print findings, and exit with the code of the worst one."""
     from bridge.report.setup.findings import print_findings
 
-    findings = findings_of(options, options.load(), values=values)
     if options.as_json:
         print_json({"findings": [finding.json() for finding in findings]})
     else:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json
+from bridge.cli.shared import Options, command, print_json, reading
 from bridge.errors import ConfigError, Problem
 
 if TYPE_CHECKING:
@@ -119,10 +119,8 @@ def read_stack(files: Sequence[str], name: str) -> Stack:
 
     stack = Stack()
     for file in files:
-        try:
+        with reading(file):
             text = read_text(sys.stdin.buffer if file == "-" else file)
-        except OSError as error:
-            raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
         source = read_any(file, text, as_text=True)
         if source.problems:
             raise ConfigError(tuple(source.problems))

@@ -18,9 +18,8 @@ import click
 
 from bridge.cli.atomic_write import is_there, put
 from bridge.cli.init.questions import on_terminal
-from bridge.cli.option_values import seconds
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
 
 if TYPE_CHECKING:
@@ -46,14 +45,7 @@ _EXPECTED = "expected.json"
 @click.option("--dry-run", is_flag=True, help="Check and show the plan; deploy nothing.")
 @click.option("--force", is_flag=True, help="Deploy a valid file although `check` finds errors.")
 @click.option("--yes", is_flag=True, help="Do not ask on a terminal.")
-@click.option(
-    "--timeout",
-    metavar="DURATION",
-    default="10m",
-    show_default=True,
-    callback=seconds,
-    help="How long to wait for the new bridge.",
-)
+@click.option("--timeout", cls=Duration, default="10m", help="How long to wait for the new bridge.")
 @click.pass_obj
 def deploy(options: Options, /, **given: Any) -> None:
     """Apply an edited configuration, or a new image, to the bridge's own stack.

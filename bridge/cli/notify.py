@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import sys
-
 import click
 
-from bridge.cli.shared import Options, command, console, print_json
+from bridge.cli.check import exit_with
+from bridge.cli.shared import Options, command
 
 
 @command
@@ -20,7 +19,6 @@ def notify(options: Options, *, test: bool) -> None:
     from bridge.errors import NotDelivered
     from bridge.model.reporting.findings import Finding, Level
     from bridge.report.notifications.messages import trial
-    from bridge.report.setup.findings import print_findings
     from bridge.servers.receiver import send
 
     configuration = options.load()
@@ -37,8 +35,4 @@ def notify(options: Options, *, test: bool) -> None:
         except NotDelivered as error:
             finding = Finding(Level.ERROR, f"notify[{place}]", str(error), error.exit_code)
         findings.append(finding)
-    if options.as_json:
-        print_json({"findings": [finding.json() for finding in findings]})
-    else:
-        print_findings(findings, console())
-    sys.exit(max(finding.code for finding in findings))
+    exit_with(options, findings)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,7 +13,7 @@ import click
 
 from bridge.cli.config import read_stack
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json
+from bridge.cli.shared import Options, command, print_json, reading
 from bridge.errors import Exit
 
 if TYPE_CHECKING:
@@ -89,12 +89,8 @@ def _print_own(options: Options) -> None:
     instance, config = options.load().desired.instance, Path(options.config)
     there = {}
     for key, file in {"bridge": config, "proxy": config.with_name("haproxy.cfg")}.items():
-        try:
+        with reading(file), suppress(FileNotFoundError):
             there[key] = file.name, read_bytes(file)
-        except FileNotFoundError:
-            continue
-        except OSError as error:
-            raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
     click.echo(own_configs(instance, there), nl=False)
 
 

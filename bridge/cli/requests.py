@@ -13,9 +13,9 @@ import click
 
 from bridge import encode
 from bridge.cli.completion import configured, unmapped
-from bridge.cli.option_values import seconds, version_or_name
+from bridge.cli.option_values import version_or_name
 from bridge.cli.output import say
-from bridge.cli.shared import OptionalValue, Options, command, print_json
+from bridge.cli.shared import Duration, OptionalValue, Options, command, print_json
 from bridge.errors import ConfigError, Exit
 from bridge.model.stored.requests import Until
 
@@ -38,14 +38,7 @@ _WAIT_UNTIL = OptionalValue(
     metavar="[=rolled|ended]",
     help="Wait until services are rolled; `=ended`: until the former credential is invalid too.",
 )
-_TIMEOUT = click.Option(
-    ["--timeout"],
-    metavar="DURATION",
-    default="10m",
-    show_default=True,
-    callback=seconds,
-    help="How long --wait waits at most.",
-)
+_TIMEOUT = Duration(["--timeout"], default="10m", help="How long --wait waits at most.")
 
 
 def _wish(

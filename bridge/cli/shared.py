@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -16,6 +17,7 @@ from click.core import ParameterSource
 from bridge import encode
 from bridge.cli.examples import EXAMPLES
 from bridge.cli.launched import prepared
+from bridge.cli.option_values import seconds
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 
@@ -192,6 +194,14 @@ class OptionalValue(click.Option):
         return f"{argument}={self._alone}" if argument in self.opts else argument
 
 
+class Duration(click.Option):
+    """An option with seconds, or a duration as in the configuration."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        kwargs["show_default"] = "default" in kwargs
+        super().__init__(*args, metavar="DURATION", callback=seconds, **kwargs)
+
+
 class _Command(click.Command):
     """A command that also has the common options, and sets up the log with them.
 
@@ -273,6 +283,15 @@ def open_loop(
         loop.close()
         for number, handler in before.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def reading(file: str | Path) -> Iterator[None]:
+    """Turn an ``OSError`` of the block into the usage error that this file cannot be read."""
+    try:
+        yield
+    except OSError as error:
+        raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
 
 
 def console(*, stderr: bool = False) -> Console:

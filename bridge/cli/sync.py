@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.option_values import STDIO, seconds
-from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.cli.option_values import STDIO
+from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
 
@@ -22,8 +22,7 @@ if TYPE_CHECKING:
 @command
 @click.option(
     "--timeout",
-    metavar="DURATION",
-    callback=seconds,
+    cls=Duration,
     help="Time after which it gives up; without this option it never does.",
 )
 @click.option(

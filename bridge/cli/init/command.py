@@ -177,7 +177,7 @@ def init(options: Options, /, **given: Any) -> None:
     if asked.apply:
         token = token_of(asked.admin_token_file, asked.admin_token_env)
         with _granting(configuration, answers, asked, token) as grant:
-            _show(grant)
+            say("\n".join(grant.lines()), err=True)
             written = _write(files, asked, modes)
             if _agreed(grant, asked):
                 grant.carry_out(lambda line: say(line, err=True))
@@ -377,10 +377,6 @@ def _granting(
         place = DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
         with open_grant(configuration, token, place, answers.ca, force=given.force) as grant:
             yield grant
-
-
-def _show(grant: Grant) -> None:
-    say("\n".join(grant.lines()), err=True)
 
 
 def _agreed(grant: Grant, given: Given) -> bool:

@@ -5,7 +5,6 @@ It never changes the configuration, since that has its own comments and order.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -98,7 +97,4 @@ def _files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str], ...]]:
 
     names = {AppRole: "approle", JwtLogin: "jwt", CertLogin: "cert"}
     method = names.get(type(auth), "token")
-    found: Iterator[tuple[str, str, str]] = (
-        (key, what, str(getattr(auth, key))) for key, what in CREDENTIALS[method]
-    )
-    return method, tuple(found)
+    return method, tuple((key, what, str(getattr(auth, key))) for key, what in CREDENTIALS[method])

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 import click
 
 from bridge.cli.atomic_write import is_there, put
+from bridge.cli.shared import reading
 from bridge.errors import AnswerLost, BridgeError, Exit
 from bridge.runtime.text_files import read_text
 
@@ -199,7 +200,8 @@ def open_grant(
         missing = _missing(admin, role, place, force=force) if role else ()
         data = b""
         if isinstance(place, DockerSecrets) and ca:
-            data = _bytes_of(ca)
+            with reading(ca):
+                data = read_text(ca).encode()
             missing += () if place.has(CA) else (CA,)
         grant = Grant(
             admin=admin,
@@ -230,13 +232,6 @@ def _compared(
     return tuple(write for write, has in found if has is None), known
 
 
-def _bytes_of(file: str) -> bytes:
-    try:
-        return read_text(file).encode()
-    except OSError as error:
-        raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
-
-
 def _missing(admin: Admin, role: str, place: Place, *, force: bool) -> tuple[str, ...]:
     """Return which parts of the credential have to be written."""
     role_id = admin.role_id(role)
@@ -259,10 +254,8 @@ def token_of(file: str, variable: str) -> str:
             "--apply needs an administrator's token: --admin-token-file FILE, or"
             " --admin-token-env VAULT_TOKEN"
         )
-    try:
+    with reading(file):
         text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
-    except OSError as error:
-        raise click.UsageError(f"{file}: cannot be read ({error.strerror})") from None
     if not text or not all("!" <= letter <= "~" for letter in text):
         raise click.UsageError(f"{file or f'${variable}'} holds no token")
     return text

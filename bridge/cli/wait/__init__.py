@@ -8,9 +8,8 @@ import sys
 
 import click
 
-from bridge.cli.option_values import seconds
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json
+from bridge.cli.shared import Duration, Options, command, print_json
 
 
 def _path(text: str) -> str:
@@ -41,14 +40,7 @@ def _version(_context: click.Context, _option: click.Parameter, text: str | None
     show_default=True,
     help="`running`: all tasks have the version. `unused`: and the former value may be revoked.",
 )
-@click.option(
-    "--timeout",
-    metavar="DURATION",
-    default="30m",
-    show_default=True,
-    callback=seconds,
-    help="Time after which it gives up.",
-)
+@click.option("--timeout", cls=Duration, default="30m", help="Time after which it gives up.")
 @click.option(
     "--status",
     "prefixes",
