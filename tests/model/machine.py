@@ -25,7 +25,7 @@ from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LATE_ANSWERS
-from tests.model.promises import Promises
+from tests.model.promises import Promises, held_by
 from tests.model.runs import EITHER, step, tuples
 from tests.support.fakes import FIRST, LATE, POISON, Crash, Json
 
@@ -37,14 +37,26 @@ CANARY = "c4n4ry"
 
 
 class Machine(Promises):
-    """Two secrets, three services, one bridge, and everybody who may meddle."""
+    """Two secrets, three services, one bridge, and everybody who may meddle.
+
+    Attributes:
+        failed: Ids of the versions that a task had when it failed, or failed its verification.
+    """
 
     def __init__(self) -> None:
         super().__init__()
         self.others_memory = Memory()
         self.ids: dict[str, str] = {}
         self.kept: set[tuple[str, str]] = set()
+        self.failed: set[str] = set()
         self.values = 0
+
+    def tick(self) -> None:
+        super().tick()
+        refuted = {self.ids[name] for name in self.refuted if self.desired.verify}
+        for task in self.swarm.tasks():
+            if task["Status"]["State"] == "failed" or task["ServiceID"] in refuted:
+                self.failed |= held_by(task)
 
     @step(
         actions=tuples(["rollback", "pause", "continue"], 3),

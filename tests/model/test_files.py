@@ -31,7 +31,8 @@ def content(*files):
 class Files(Machine):
     """``db`` has two files, and ``key`` one; a new version may change any of their fields."""
 
-    trouble_ends = Model.trouble_ends
+    trouble_ends, services_recover = Model.trouble_ends, Model.services_recover
+    left_behind, crashes, current_value = Model.left_behind, Model.crashes, Model.current_value
 
     def __init__(self):
         super().__init__()
@@ -96,9 +97,19 @@ class Files(Machine):
         wanted |= {} if name == "a" else {"key": self.fields["key"]["password"]}
         return has == wanted and len(self.up_to_date(raw)) == replicas_of(raw)
 
+    def left_without_cause(self):
+        """Return what is left behind though no task failed on a file of the newest version."""
+        tried = {
+            name
+            for name in self.fields
+            for newest in self.look().mirrors_of("default", name)[:1]
+            if self.failed & {*newest.unchanged, *(file.id for file in newest.files.values())}
+        }
+        return [(service, name) for service, name in self.left_behind() if name not in tried]
+
     def teardown(self):
         self.trouble_ends()
-        self.seconds_pass(60, rest=8)
+        self.services_recover()
         for path in ("db", "key"):
             self.fields[path]["user"] = f"{CANARY}-last"
             self.rotate(path, "good")

@@ -22,7 +22,7 @@ from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LONGEST_WORK
 from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine
-from tests.model.promises import held_by, ids
+from tests.model.promises import ids
 from tests.model.runs import in_batches, run, run_batch
 from tests.support.fakes import FIRST, LATE, POISON
 from tests.support.fakes.store import replicas_of
@@ -35,20 +35,11 @@ class Model(Machine):
 
     Attributes:
         baked: Ids of each service and version whose roll was seen to be done, with tasks.
-        failed: Ids of the versions that a task had when it failed, or failed its verification.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.baked: set[tuple[str, str]] = set()
-        self.failed: set[str] = set()
-
-    def tick(self) -> None:
-        super().tick()
-        refuted = {self.ids[name] for name in self.refuted if self.desired.verify}
-        for task in self.swarm.tasks():
-            if task["Status"]["State"] == "failed" or task["ServiceID"] in refuted:
-                self.failed |= held_by(task)
 
     def a_world_is_seen(self, world: World) -> None:
         self.baked |= {
