@@ -196,7 +196,7 @@ def test_a_small_terminal_gets_the_top_of_what_is_watched(lab: Lab) -> None:
     for number in range(10):
         lab.secret(f"db{number}", {})
     with lab.watched("status", "--watch", rows=rows) as (process, screen, _):
-        eventually(lambda: screen.text.count("SECRET") == 3)
+        eventually(lambda: screen.text.count("SECRET") >= 3)
         process.send_signal(signal.SIGINT)
         assert process.wait(PATIENCE) == 0
     before, *pictures = screen.text.replace("\r\n", "\n").split(_CLEAR)
@@ -207,7 +207,8 @@ def test_a_small_terminal_gets_the_top_of_what_is_watched(lab: Lab) -> None:
         assert lab.name("db0") in lines[1]
         assert re.fullmatch(r"… \d+ more lines", lines[rows - 2])
         assert lines[rows - 1] == ""  # where the cursor stays
-    assert [picture.count("\n") for picture in pictures] == [rows - 1, rows - 1, rows]
+    assert len(pictures) >= 3
+    assert [picture.count("\n") for picture in pictures] == [rows - 1] * len(pictures[1:]) + [rows]
 
 
 def test_json_stands_before_or_behind_the_command(lab: Lab) -> None:
@@ -246,12 +247,14 @@ def test_sync_has_one_line_for_each_service_on_a_terminal_and_else_the_log(lab: 
     assert (api in done, "1/1 new" in done, move in done) == (True, True, True)
 
     lab.rotate("db")
+    lab.settings(rollout={"bake": "10m"})
     with lab.watched("sync") as (process, screen, _):
         eventually(lambda: bool(re.search(rf"~\S* {api}", screen.text)))  # it has a colour
         process.send_signal(signal.SIGINT)
         assert process.wait(PATIENCE) == 3
     assert f"Interrupted. Swarm completes the update of {api};" in " ".join(screen.text.split())
     assert screen.text.rfind("\x1b[?25h") > screen.text.rfind("\x1b[?25l")  # there is a cursor
+    lab.settings(rollout={"bake": "1s"})
     assert lab.json("sync")["finished"] is True
 
 

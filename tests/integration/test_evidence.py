@@ -291,9 +291,8 @@ def test_leases_are_renewed_while_evidence_cannot_be_written(
     """An outage is no better evidence. No record has a lease's id or an accessor."""
     file = small_disk / "audit.jsonl"
     lab.settings(audit={"file": str(file), "on_failure": "hold"})
-    leased = leased_database(default_ttl="8s")
-    leased.first()
-    bridge = lab.start()
+    leased = leased_database(default_ttl="12s")
+    bridge = leased.start()
     load = leased.load(replicas=1)
     leased.settle_on(1)
     filler = _fill(file)

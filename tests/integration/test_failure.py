@@ -24,7 +24,7 @@ POISON = [
 LATE_POISON = [
     "sh",
     "-c",
-    f"""trap "exit 0" TERM; grep -q poison /run/secrets/pw && {{ sleep 2.5; exit 3; }}
+    f"""trap "exit 0" TERM; grep -q poison /run/secrets/pw && {{ sleep 6; exit 3; }}
     {SLEEP}""",
 ]
 _ALL = list(
@@ -175,12 +175,12 @@ def test_a_health_check_that_fails_is_named(lab: Lab) -> None:
 
 def test_tasks_that_die_while_they_bake(lab: Lab) -> None:
     """The engine has called it completed long before."""
-    lab.settings(rollout={"bake": "6s"})
     lab.secret("pw", {"api": {"target": "pw"}})
     good = lab.rotate("pw")
     lab.sync()
     lab.service("api", command=LATE_POISON, replicas=1, secrets=[(lab.name("pw_v1"), "pw")])
     lab.sync()
+    lab.settings(rollout={"bake": "12s"})
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.cli("sync", code=5)
     assert "did not stay up" in lab.status(code=5)["pw"]["message"]

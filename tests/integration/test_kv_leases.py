@@ -22,10 +22,11 @@ def make(leased_database: Make) -> Make:
 @pytest.mark.parametrize("rotations", [1, pytest.param(10, marks=pytest.mark.acceptance)])
 def test_a_pipelines_rotations_refuse_no_login(lab: Lab, make: Make, rotations: int) -> None:
     """Leases live beyond their first life and beyond the pipeline's token; the former ones end."""
-    leased = make(default_ttl="10s")
-    leased.write()
-    leased.first()
+    leased = make(default_ttl="15s")
     bridge = lab.start()
+    bridge.wait_for("leads")
+    leased.write()
+    eventually(lambda: leased.newest() == 1)
     load = leased.load(replicas=1 if rotations == 1 else 2)
     leased.settle_on(1)
     for rotation in range(1, rotations + 1):

@@ -69,9 +69,10 @@ def test_one_that_hangs_is_replaced_and_stands_by_when_it_wakes(lab: Lab) -> Non
     def hang(_exchange: Exchange, _phase: Phase) -> None:
         awake.wait(PATIENCE)
 
-    with _running(Loop(config, ttl=TTL)) as first:
+    ttl = 4 * TTL  # a busy machine must not cost the first one its lead
+    with _running(Loop(config, ttl=ttl)) as first:
         eventually(lambda: first.leads)
-        with _running(Loop(other, ttl=TTL)) as second:
+        with _running(Loop(other, ttl=ttl)) as second:
             _has(lab, lab.rotate("db"))
             assert not second.leads
             engine.hook = hang

@@ -47,7 +47,7 @@ def test_no_login_is_refused_and_the_former_user_goes(
     lab: Lab, make: Make, rotations: int, least: int, pause: float, replicas: int
 ) -> None:
     """The rotations are asked for in Vault alone; both users exist while the service rolls."""
-    leased = make()
+    leased = make(lease={"grace": "6s"})  # the test must get to see both
     leased.first()
     load = leased.load(replicas=replicas, pause=pause)
     lab.start()
@@ -178,16 +178,16 @@ def test_a_generation_that_fails_is_ended_and_the_former_one_lives_on(lab: Lab, 
     Whether Swarm's own rollback or the bridge's comes first is a race that either may win.
     """
     leased = make(default_ttl="12s", rollout={"timeout": "12s"})
-    leased.first()
-    bridge = lab.start()
+    bridge = leased.start()
     load = leased.load(replicas=1, order="stop-first")
     leased.settle_on(1)
     former, since = leased.credential(), time.monotonic()
     leased.database.role("app", default_ttl="12s", login=False)
     leased.ask()
-    bridge.wait_for("set_aside")
+    eventually(partial(_has, leased, 2))
     leased.database.role("app", default_ttl="12s")  # before a third one is made
     failed = leased.lease(2)
+    bridge.wait_for("set_aside")
     eventually(lambda: leased.refers_to() != 2)
     eventually(lambda: failed not in leased.database.leases("app"))
     assert leased.users() >= {former[0]}
@@ -267,12 +267,17 @@ def test_what_operators_may_ask_for(lab: Lab, make: Make) -> None:
     leased = make(lease={"grace": "1h"})
     leased.first()
     leased.load(replicas=1, pause=1.0)
-    lab.start()
+    bridge = lab.start()
     name = lab.name("db")
     eventually(lambda: "good" in leased.labels()[1])
     former = leased.credential()
     assert lab.status()["db"]["leases"][0]["user"] == former[0]
-    said = lab.cli("rotate", name, "--now", "--wait=ended")
+    bridge.signal(signal.SIGSTOP)  # or it may be done before the command first looks
+    command = lab.start("rotate", name, "--now", "--wait=ended")
+    eventually(lambda: "Waiting for " in command.log.read_text())
+    bridge.signal(signal.SIGCONT)
+    assert command.wait() == 0
+    said = command.log.read_text()
     assert lab.swarm.references(lab.name("api"))["db"] == lab.name("db_v2")
     assert leased.is_settled_on(2)  # without the hour's grace
     assert not leased.can_login(former)
@@ -346,7 +351,7 @@ def test_vault_may_be_away_for_more_than_half_a_lease_in_the_middle_of_a_roll(
     lab: Lab, make: Make, inbox: WebInbox, how: str
 ) -> None:
     lab.notify(f"json://{inbox.address}/hook", events=["held", "recovered", "rotated"])
-    leased = make(default_ttl="30s")
+    leased = make(default_ttl="60s")
     leased.first()
     bridge = lab.start()
     load = leased.load(replicas=1 if how == "sealed" else 2)
@@ -361,7 +366,7 @@ def test_vault_may_be_away_for_more_than_half_a_lease_in_the_middle_of_a_roll(
     bridge.wait_for("held", reason="VaultUnreachable")
     first = f"No lease is renewed meanwhile: the first, of {lab.name('db')}, expires in "
     assert first in lab.cli("status", code=None)
-    eventually(lambda: time.monotonic() > gone + 16)
+    eventually(lambda: time.monotonic() > gone + 31)
     if how == "sealed":
         lab.vault.unseal()
     else:

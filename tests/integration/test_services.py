@@ -113,7 +113,7 @@ def test_a_service_in_somebody_elses_update_is_left_alone(lab: Lab) -> None:
 
     def change(spec: Any) -> None:
         spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["A=1"]
-        spec["UpdateConfig"]["Monitor"] = 4_000_000_000
+        spec["UpdateConfig"]["Monitor"] = 3600 * 10**9
 
     lab.swarm.update_service(lab.name("api"), change)
 
@@ -129,6 +129,7 @@ def test_a_service_in_somebody_elses_update_is_left_alone(lab: Lab) -> None:
             (lab.name("api"), "ServiceBusy")
         ]
         assert state() == "updating"
+    lab.swarm.update_service(lab.name("api"), lambda s: s["UpdateConfig"].update(Monitor=10**9))
     lab.sync()
     assert list(lab.swarm.references(lab.name("api")).values()) == [lab.name("db_v2")]
     env = lab.swarm.service(lab.name("api"))["Spec"]["TaskTemplate"]["ContainerSpec"]["Env"]

@@ -36,7 +36,7 @@ def _roles(leased: LeasedDatabase) -> dict[int, str]:
 def test_roles_take_turns_and_no_login_is_refused(
     lab: Lab, make: Make, rotations: int, replicas: int
 ) -> None:
-    leased = make()
+    leased = make(lease={"grace": "4s"})  # the test must get to see both
     leased.first()
     load = leased.load(replicas=replicas)
     lab.start()

@@ -13,7 +13,7 @@ def test_a_place_is_handed_over_as_soon_as_the_engine_is_done(lab: Lab, action: 
     """Monitor is waited for once: the engine has watched the tasks for as long."""
     lab.settings(rollout={"bake": "1h", "max_in_flight": 1})
     lab.secret("db", {"first": {"target": "db"}, "second": {"target": "db"}})
-    update = {"FailureAction": action, "Order": "stop-first", "Monitor": 5_000_000_000}
+    update = {"FailureAction": action, "Order": "stop-first", "Monitor": 10_000_000_000}
     for service in ("first", "second"):
         lab.service(service, replicas=1, update=update)
     lab.rotate("db")

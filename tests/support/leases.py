@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from tests.support.database import Database
-from tests.support.lab import Json, Lab
+from tests.support.lab import BridgeProcess, Json, Lab
 from tests.support.logins import LoginLoad
 from tests.support.postgres import Postgres
 from tests.support.processes import eventually
@@ -242,12 +242,17 @@ class LeasedDatabase:
     def first(self) -> None:
         """Have the first generation made, before there is any service.
 
-        Nobody renews its lease until a bridge runs. One of a few seconds wants that next, before a
-        service is waited for.
+        Nobody renews its lease until a bridge runs: for one of a few seconds use ``start``.
         """
         with self.lab.loop() as loop:
             loop.sync(30.0)
         assert self.newest() == 1
+
+    def start(self) -> BridgeProcess:
+        """Start a bridge, and wait for its first generation: a short lease is renewed in time."""
+        bridge = self.lab.start()
+        eventually(lambda: self.newest() == 1)
+        return bridge
 
     def load(self, service: str = "api", **more: Any) -> LoginLoad:
         """Start a service that logs in again and again with the first generation."""
