@@ -34,7 +34,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.services.test_on_trial import (
+from tests.unit.decide.rollout.test_candidates import (
     DIED,
     GOOD,
     KEY,

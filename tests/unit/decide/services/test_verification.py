@@ -27,7 +27,7 @@ from tests.support.builders import (
     world_of,
 )
 from tests.unit.decide.credentials.test_stage import old
-from tests.unit.decide.services.test_waves import done, under_way
+from tests.unit.decide.rollout.test_waves import done, under_way
 
 PROBE = Probe(services="a*", http="http://{service}/")
 DESIRED = replace(desired_of("api", "other"), verify=(PROBE,))

@@ -30,7 +30,7 @@ from tests.support.builders import (
     tended,
     world_of,
 )
-from tests.unit.decide.services.test_judge import rolls
+from tests.unit.decide.rollout.test_status import rolls
 
 API = service_of("api", "db_v2", update_started=NOW - 2000)
 WEB = service_of("web", "db_v2")

@@ -24,7 +24,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.services.test_judge import GOOD
+from tests.unit.decide.rollout.test_status import GOOD
 
 DAY = 86400.0
 MADE = instant(created(1)) / 1e9

@@ -42,7 +42,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.services.test_judge import GOOD
+from tests.unit.decide.rollout.test_status import GOOD
 
 NOTED = {UNUSED: "t"}
 
