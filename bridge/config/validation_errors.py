@@ -31,6 +31,7 @@ _WORDS = {
     "value_error": "{error}",
     "greater_than": "a number above {gt} is needed",
     "greater_than_equal": "a number from {ge} is needed",
+    "less_than_equal": "a number up to {le} is needed",
     "too_short": "{min_length} at least",
     "too_long": "{max_length} at most",
 }
