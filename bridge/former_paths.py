@@ -214,6 +214,7 @@ NAMES = {
     "Wanted": "RecordFilter",
     "Trouble": "Problem",
     "Outlet": "Sink",
+    "Told": "Snapshot",
 }
 
 

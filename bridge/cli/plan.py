@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.model.cycle.memory import Memory
     from bridge.model.cycle.plan import Plan
-    from bridge.model.cycle.snapshot import Told
+    from bridge.model.cycle.snapshot import Snapshot
     from bridge.model.cycle.world import World
     from bridge.model.vault.view import VaultView
     from bridge.model.versions.source import Source
@@ -124,7 +124,7 @@ def _written(out: Path, *, beside: bool) -> str:
 
 def _planned(
     configuration: Configuration, *, ask_vault: bool
-) -> tuple[World, Plan, Memory, Told | None]:
+) -> tuple[World, Plan, Memory, Snapshot | None]:
     """Plan with what the bridge that runs here knows, or else with Vault's own answers."""
     from bridge.operate.daemon_client import plan_beside
 

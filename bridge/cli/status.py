@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from bridge.model.cycle.conditions import Condition
     from bridge.model.cycle.leadership import Holder
     from bridge.model.cycle.plan import Plan
-    from bridge.model.cycle.snapshot import Told
+    from bridge.model.cycle.snapshot import Snapshot
     from bridge.model.swarm.view import SwarmView
 
 REFRESH = 2.0
@@ -226,7 +226,7 @@ class _Shown:
     """
 
     plan: Plan
-    told: Told | None = None
+    told: Snapshot | None = None
     asked: bool = False
     ends: float | None = None
 

@@ -20,7 +20,7 @@ from bridge.decide.remember import remember
 from bridge.decide.resolve import resolve
 from bridge.health.endpoint import ask_view
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.snapshot import Told, read_memory, read_view, write_memory, write_view
+from bridge.model.cycle.snapshot import Snapshot, read_memory, read_view, write_memory, write_view
 from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import read_source, source_label
@@ -58,7 +58,7 @@ Ask = Callable[[Sequence["Source"]], VaultView]
 
 def plan_beside(
     configuration: Configuration, ask: Ask, *, fresh: bool = False
-) -> tuple[World, Plan, Told] | None:
+) -> tuple[World, Plan, Snapshot] | None:
     """Plan with what the bridge that runs here knows about Vault.
 
     Args:
@@ -99,7 +99,9 @@ def plan_beside(
     return world, planned, seen
 
 
-def _refreshed(told: Told, configuration: Configuration, ask: Ask, began: float) -> Told | None:
+def _refreshed(
+    told: Snapshot, configuration: Configuration, ask: Ask, began: float
+) -> Snapshot | None:
     """Have the bridge read all paths again whose answers are older than this command.
 
     That makes up for the long period of ``poll.interval: auto``, and takes 15 s at most. Where the
@@ -109,7 +111,7 @@ def _refreshed(told: Told, configuration: Configuration, ask: Ask, began: float)
     large = watch_period(None, count, settings.vault.max_rps) >= LONGEST_PERIOD
     if large or settings.poll_interval is not None:
         return told
-    found: Told | None = told
+    found: Snapshot | None = told
     while found and time.time() < began + LONGEST_PERIOD / 2:
         view = found.view
         stale = [
@@ -121,7 +123,7 @@ def _refreshed(told: Told, configuration: Configuration, ask: Ask, began: float)
     return found
 
 
-def _look(configuration: Configuration, ask: Ask, again: Sequence[Source] = ()) -> Told | None:
+def _look(configuration: Configuration, ask: Ask, again: Sequence[Source] = ()) -> Snapshot | None:
     """Ask the bridge that runs here, and Vault for the rest; None if the answer cannot be used.
 
     Args:
@@ -140,10 +142,12 @@ def _look(configuration: Configuration, ask: Ask, again: Sequence[Source] = ()) 
         return None
     if not any(source in view.paths for source in sources):
         return None
-    return _completed(Told(view, memory=memory), sources, settings, ask)
+    return _completed(Snapshot(view, memory=memory), sources, settings, ask)
 
 
-def _of_all(told: Told, configuration: Configuration, swarm: SwarmView, ask: Ask) -> Told | None:
+def _of_all(
+    told: Snapshot, configuration: Configuration, swarm: SwarmView, ask: Ask
+) -> Snapshot | None:
     """Return the part of the view that the configuration needs, including needed paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
     sources = resolve(desired, World(told.view, swarm)).desired.sources
@@ -152,8 +156,8 @@ def _of_all(told: Told, configuration: Configuration, swarm: SwarmView, ask: Ask
 
 
 def _completed(
-    told: Told, sources: Sequence[Source], settings: VaultSettings, ask: Ask
-) -> Told | None:
+    told: Snapshot, sources: Sequence[Source], settings: VaultSettings, ask: Ask
+) -> Snapshot | None:
     """Return the view with the missing sources added; None if too many are missing."""
     view = told.view
     lacking = [source for source in sources if source not in view.paths]

@@ -1,7 +1,7 @@
 """Writes the wishes of operators into the swarm, for the running bridge to carry out.
 
 This needs only Docker. What the swarm shows to be impossible is refused at once. The running bridge
-decides the rest, and ``follow_wish`` waits for its answer.
+decides the rest, and ``operate.follow`` waits for its answer.
 """
 
 from __future__ import annotations

@@ -38,7 +38,7 @@ _PLAIN = {
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class Snapshot:
     """What a command knows of Vault from a bridge that runs beside it.
 
     Attributes:

@@ -11,7 +11,7 @@ from rich.text import Text
 from bridge.keys.durations import duration_text
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.leadership import Holder
-from bridge.model.cycle.snapshot import Told
+from bridge.model.cycle.snapshot import Snapshot
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.versions.source import Ending
 
@@ -67,7 +67,7 @@ def print_leader(
         console.print(Text(f"\nThe bridge on {holder.host} leads ({beat}){watches}.{words}"))
 
 
-def view_json(seen: Told | None, *, asked: bool = True) -> dict[str, Any]:
+def view_json(seen: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
     """Return the origin of what is shown about Vault, and the time of its oldest part.
 
     Args:
@@ -79,7 +79,9 @@ def view_json(seen: Told | None, *, asked: bool = True) -> dict[str, Any]:
     return {"from": "bridge", "as_of": timestamp(seen.oldest)}
 
 
-def print_view(seen: Told | None, console: Console, now: float, *, command: str = "plan") -> None:
+def print_view(
+    seen: Snapshot | None, console: Console, now: float, *, command: str = "plan"
+) -> None:
     """Print that the data about Vault comes from a bridge that runs here, and how old it is."""
     if seen is None:
         return

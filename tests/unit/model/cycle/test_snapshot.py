@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from bridge.model.cycle.snapshot import Told, read_view, write_view
+from bridge.model.cycle.snapshot import Snapshot, read_view, write_view
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.vault.view import VaultView
@@ -55,14 +55,14 @@ VIEW = VaultView(
 def test_it_is_read_back_as_it_was() -> None:
     told = read_view(json.loads(json.dumps(write_view(VIEW))))
     assert told == VIEW
-    assert Told(told).oldest == 12.0
+    assert Snapshot(told).oldest == 12.0
 
 
 def test_while_vault_is_away_all_of_it_is_as_old() -> None:
     view = VaultView(as_of=20.0, paths=PATHS)
     told = read_view(write_view(view))
     assert {told.asked_at(source) for source in PATHS} == {20.0}
-    assert Told(told).oldest == 20.0
+    assert Snapshot(told).oldest == 20.0
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.services.test_blame import rolled
+from tests.unit.decide.rollout.test_verdict import rolled
 
 OLD = secret_of(1, labels={GOOD: BORN})
 ASIDE = secret_of(2, labels={aside_label(): Quarantine(By.OPERATOR, BORN, "it leaks").write()})
