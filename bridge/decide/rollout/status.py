@@ -19,6 +19,7 @@ from bridge.decide.services.progress import end_looked_for_at, is_coming_back, t
 from bridge.decide.services.unstarted import Hindrance, hindrance_of
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase, RolloutStatus, SecretChange
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import FAILURES
 from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, UpdateState
 
 JUST = 3.0
@@ -35,7 +36,11 @@ def assess(service: Service, bindings: Mapping[str, Binding], context: Context) 
     observed = observe(service, context, baseline_expires=forced)
     lacks = observed.progress.lacks_tasks and not service.torn
     status = RolloutStatus(
-        phase=Phase.UNKNOWN, changes=changes, lacks_tasks=lacks, baked_at=observed.baked_at
+        phase=Phase.UNKNOWN,
+        changes=changes,
+        failures=_failures(bindings),
+        lacks_tasks=lacks,
+        baked_at=observed.baked_at,
     )
     rollout = ServiceRollout(
         service=service, bindings=bindings, observed=observed, context=context, status=status
@@ -46,6 +51,12 @@ def assess(service: Service, bindings: Mapping[str, Binding], context: Context) 
         conditions.report_spec(rollout, binding)
     rollout.status = _unknown(rollout) if service.torn else _known(rollout)
     return rollout
+
+
+def _failures(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
+    leaving = (b for b in bindings.values() if b.back and b.swap)
+    marks = ((b.name, b.current.aside_for(b.service.id)) for b in leaving if b.current)
+    return {name: records.REASONS[mark.by] for name, mark in marks if mark and mark.by in FAILURES}
 
 
 def _unknown(rollout: ServiceRollout) -> RolloutStatus:

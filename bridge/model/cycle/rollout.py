@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
 
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
@@ -63,6 +65,7 @@ class RolloutStatus:
 
     Attributes:
         changes: The versions in its spec whose rollout is open.
+        failures: For each secret that it must roll back after a failure, the reason to report.
         lacks_tasks: Whether fewer tasks run on its spec than it should have.
         unhealthy: Whether its tasks or its verification fail, whatever its secrets report first.
         in_flight: Whether it counts towards ``max_in_flight`` (I7).
@@ -71,6 +74,7 @@ class RolloutStatus:
 
     phase: Phase
     changes: tuple[SecretChange, ...] = ()
+    failures: Mapping[str, Reason] = field(default_factory=dict)
     lacks_tasks: bool = False
     unhealthy: bool = False
     in_flight: bool = False

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from bridge.errors import Exit
 from bridge.model.cycle.changes import Forecast
-from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 
@@ -15,20 +15,27 @@ from bridge.model.reasons import VAULT_AWAY, Reason, State
 def exit_code(found: Plan | Forecast) -> Exit:
     """Return the exit code for what is held and what has failed: the highest that applies."""
     if isinstance(found, Forecast):
-        return _highest(found.holds, (service for _, service in found.failed))
+        return _highest(found.holds, (service.reason for _, service in found.failed))
     holds = (hold for hold in found.holds if not hold.waits)
-    services = (service for condition in found.conditions for service in condition.services)
-    return _highest(holds, (service for service in services if service.state == State.DEGRADED))
+    return _highest(holds, _failures(found))
 
 
-def _highest(held: Iterable[Hold], failed: Iterable[ServiceCondition]) -> Exit:
+def _failures(plan: Plan) -> Iterator[Reason]:
+    """Yield why services fail; one whose rollback is due is only ``Rolling`` by its state."""
+    for condition in plan.conditions:
+        for service in condition.services:
+            rollout = plan.rollouts.get(service.name)
+            if service.state == State.DEGRADED:
+                yield service.reason
+            elif rollout and condition.name in rollout.failures:
+                yield rollout.failures[condition.name]
+
+
+def _highest(held: Iterable[Hold], failed: Iterable[Reason]) -> Exit:
     codes = [Exit.DONE]
     away = VAULT_AWAY | {Reason.DATABASE_UNREACHABLE}
     codes += [Exit.UNREACHABLE if hold.reason in away else Exit.HELD for hold in held]
-    codes += [
-        Exit.ROLL_FAILED if service.reason == Reason.ROLL_FAILED else Exit.HELD
-        for service in failed
-    ]
+    codes += [Exit.ROLL_FAILED if reason == Reason.ROLL_FAILED else Exit.HELD for reason in failed]
     return max(codes)
 
 

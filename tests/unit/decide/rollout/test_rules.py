@@ -104,6 +104,17 @@ def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
     assert plan.conditions[0].state != State.HELD  # that would announce a recovery from a failure
 
 
+@pytest.mark.parametrize("torn", [False, True])
+@pytest.mark.parametrize(
+    ("by", "code"),
+    [(By.FAILURE, Exit.ROLL_FAILED), (By.SUSPECT, Exit.ROLL_FAILED), (By.SERVICE, Exit.HELD)],
+)
+def test_a_failure_counts_before_its_rollback_is_sent(by, code, torn):
+    secrets = versions("db", GOOD, aside(by) | rolled("db_v1"))
+    world = world_of(document(2), secrets, [service_of("api", "db_v2", torn=torn)])
+    assert exit_code(plan_of(desired_of("api"), world)) == code
+
+
 def suspected_by_api(first=GOOD, second=(), on="db_v1", **api):
     services = [service_of("api", on, **api), service_of("web", "db_v1")]
     return world_of(document(2), versions("db", first, aside(By.SUSPECT) | dict(second)), services)
