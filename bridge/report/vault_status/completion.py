@@ -35,10 +35,15 @@ def complete_version(
     used = used or [mirror for mirror in mirrors if not mirror.outlived][:1]
     if len(used) != 1 or _is_in_doubt(condition, used[0], swarm):
         return None
-    statuses = (rollouts[each.name] for each in condition.services if each.name in rollouts)
-    if any(status.unhealthy or status.phase == Phase.UNKNOWN for status in statuses):
-        return None
-    return used[0] if all(_runs(each, used[0], swarm) for each in condition.services) else None
+    well = (_is_well(s, rollouts) and _runs(s, used[0], swarm) for s in condition.services)
+    return used[0] if all(well) else None
+
+
+def _is_well(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatus]) -> bool:
+    rollout = rollouts.get(condition.name)
+    if rollout and (rollout.unhealthy or rollout.phase == Phase.UNKNOWN):
+        return False
+    return condition.state != State.ROLLING and condition.reason != Reason.SERVICE_UNHEALTHY
 
 
 def _is_in_doubt(condition: Condition, mirror: SecretVersion, swarm: SwarmView) -> bool:
@@ -50,8 +55,6 @@ def _is_in_doubt(condition: Condition, mirror: SecretVersion, swarm: SwarmView) 
 def _runs(condition: ServiceCondition, mirror: SecretVersion, swarm: SwarmView) -> bool:
     service = swarm.service_by_name.get(condition.name)
     if service is None or mirror.id not in service.secret_ids or mirror.is_rolling_to(service.id):
-        return False
-    if condition.state == State.ROLLING or condition.reason == Reason.SERVICE_UNHEALTHY:
         return False
     return _tasks_have(service, mirror, swarm)
 
