@@ -91,6 +91,7 @@ class MariaDb(Backend):
         self.socket = self.folder / "socket"
         common = ["--no-defaults", f"--datadir={self.folder}/data", "--user=root"]
         common += ["--skip-name-resolve", "--innodb-log-file-size=4M"]
+        common += [f"--tmpdir={self.folder}"]  # a server that starts deletes all temporary tables
         self._run("mariadb-install-db", *common, "--skip-test-db")
         start = self.folder / "start.sql"
         start.write_text("CREATE DATABASE shop;\nCREATE TABLE shop.orders (id INT);\n")
