@@ -196,7 +196,7 @@ def test_a_small_terminal_gets_the_top_of_what_is_watched(lab: Lab) -> None:
     for number in range(10):
         lab.secret(f"db{number}", {})
     with lab.watched("status", "--watch", rows=rows) as (process, screen, _):
-        eventually(lambda: screen.text.count("SECRET") >= 3)
+        eventually(lambda: screen.text.count("SECRET") == 3)
         process.send_signal(signal.SIGINT)
         assert process.wait(PATIENCE) == 0
     before, *pictures = screen.text.replace("\r\n", "\n").split(_CLEAR)
@@ -207,8 +207,7 @@ def test_a_small_terminal_gets_the_top_of_what_is_watched(lab: Lab) -> None:
         assert lab.name("db0") in lines[1]
         assert re.fullmatch(r"… \d+ more lines", lines[rows - 2])
         assert lines[rows - 1] == ""  # where the cursor stays
-    assert len(pictures) >= 3
-    assert [picture.count("\n") for picture in pictures] == [rows - 1] * len(pictures[1:]) + [rows]
+    assert [picture.count("\n") for picture in pictures] == [rows - 1, rows - 1, rows]
 
 
 def test_json_stands_before_or_behind_the_command(lab: Lab) -> None:

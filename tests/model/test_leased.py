@@ -80,22 +80,7 @@ class LeasedModel(LeasedMachine):
         assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
         if mirror.good and not failed:
-            replaced = any(m.good or self.none_runs_on(m, view) for m in newer)
-            assert replaced or self.pair_needs_its_role(mirror, own), mirror
-
-    def pair_needs_its_role(self, mirror: SecretVersion, own: Collection[SecretVersion]) -> bool:
-        """Tell whether a static pair could never be rotated again without ending a good password.
-
-        An operator has rolled back from it to a good one, or services crash on the newer one.
-        """
-        if mirror.leased is None or mirror.leased.lease:
-            return False
-        used = [m for m in own if m.id in self.in_use() and self.is_valid(m)]
-        left = any(mark.by == By.OPERATOR for mark in mirror.asides.values())
-        return any(
-            left and m.good if m.order < mirror.order else self.swarm.value(m.id) == LATE
-            for m in used
-        )
+            assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of what specs, open rollouts and unfinished tasks refer to.
@@ -145,7 +130,6 @@ class LeasedModel(LeasedMachine):
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
             if former and own[0].order > former.order:
-                former = former.without_gone(self.look().service_by_id)  # marks go with a service
                 marks = {mark.by for mark in former.asides.values() if not former.good}
                 self._failures[name] = self._failures[name] + 1 if marks & FAILURES else 0
                 if marks & {By.FAILURE, By.SERVICE} and name not in self.requested:
@@ -329,8 +313,10 @@ class LeasedModel(LeasedMachine):
         for node in ("n2", "n3"):
             self.swarm.node_up(node)
         self.leases.passwords = []
-        self.a_role_changes("db", self.leases.role(DatabaseRole("", "db", "db")).default_ttl, 1e6)
-        self.a_role_changes("mq", 60.0, 1e6)  # two leases of 20 s may need a renewal every 3 s
+        for name in LEASED:
+            self.a_role_changes(
+                name, self.leases.role(DatabaseRole("", "db", name)).default_ttl, 1e6
+            )
         for role in PAIR if self.kind == "static" else ():
             self.vault.statics.set_role(role, 1e6)
         ageless = (
