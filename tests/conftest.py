@@ -66,10 +66,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, Any]:
-    """Show with a failure what the bridges of the test have logged last, and its tasks."""
+    """Show with a failure the last logs of the test's bridges, its tasks, and an engine's crash."""
     report = yield
-    lab = getattr(item, "funcargs", {}).get("lab")
-    if report.failed and isinstance(lab, Lab):
+    fixtures = getattr(item, "funcargs", {})
+    lab, engine = fixtures.get("lab"), fixtures.get("swarm")
+    if report.failed and isinstance(engine, PrivateSwarm) and (crash := engine.crash()):
+        report.sections.append(("dockerd has ended", crash))
+    elif report.failed and isinstance(lab, Lab):
         report.sections += lab.last_lines()
     return report
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 import json
 import os
+import re
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -474,6 +475,14 @@ class PrivateSwarm(Engine):
             return Path(f"/proc/{ours}/root/proc/{process}/root{file}").read_text()
         except OSError:  # it ends just now, or has no such file: let the engine tell
             return super()._content(task, file)
+
+    def crash(self) -> str:
+        """Return its exit code and its log from a panic on, or else the end; empty if it runs."""
+        if self._server.runs:
+            return ""
+        log = self._server.log.read_text(errors="replace")
+        panic = re.search(r"^(panic|fatal error):.{,4000}", log, re.MULTILINE | re.DOTALL)
+        return f"exit code {self._server.process.returncode}\n{panic[0] if panic else log[-4000:]}"
 
     def kill(self) -> None:
         """Kill the engine with everything in it."""
