@@ -11,7 +11,7 @@ from bridge.decide.rollout.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.choose import Versions
-from bridge.decide.versions.marks import gone_marks, outlived_marks, unused_marks
+from bridge.decide.versions.marks import failing_marks, gone_marks, outlived_marks, unused_marks
 from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import Target
@@ -45,6 +45,7 @@ def _of_name(
         *records_over(target, states, known),
         *commands_over(target, states, known),
         *outlived_marks(target, known.now),
+        *failing_marks(target, known.now),
         *unused_marks(target, swarm, known.now),
         *blocks_over(target, states),
     )

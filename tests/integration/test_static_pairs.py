@@ -6,6 +6,7 @@ import signal
 import time
 from collections.abc import Callable
 from functools import partial
+from hashlib import sha256
 
 import pytest
 
@@ -13,6 +14,7 @@ from tests.support.lab import ALONE, BridgeProcess, Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually
 from tests.support.proxy import Cut, Exchange, Phase, no_trouble
+from tests.support.swarm import Json
 
 Make = Callable[..., LeasedDatabase]
 
@@ -194,3 +196,41 @@ def test_after_a_rollback_the_role_that_was_left_is_rotated(lab: Lab, make: Make
     assert _roles(leased)[3] == "b"
     assert load.refusals() == []
     assert {line["reason"] for line in bridge.lines("held")} <= {"SetAside"}
+
+
+def test_the_good_password_stays_while_a_service_crashes_on_the_newer_one(
+    lab: Lab, make: Make
+) -> None:
+    """I4. ``api`` is busy until ``worker`` has baked and crashes, so the newer one is not good."""
+    leased, api, worker = make(services=("api", "worker")), lab.name("api"), lab.name("worker")
+    refused = lab.folder / "control" / "digest"
+    refused.parent.mkdir()
+    refused.write_text("none yet")
+    is_refused = "sha256sum /run/secrets/db | grep -qsf /control/digest"
+    lab.service("api", replicas=1)
+    lab.service(
+        "worker",
+        replicas=1,
+        command=["sh", "-c", f"until {is_refused}; do sleep 0.2; done; exit 1"],
+        Mounts=[{"Type": "bind", "Source": str(refused.parent), "Target": "/control"}],
+    )
+    bridge = lab.start()
+    leased.settle_on(1)
+
+    def monitor(spec: Json, seconds: int) -> None:
+        spec["UpdateConfig"]["Monitor"] = seconds * 10**9
+        spec["TaskTemplate"]["ForceUpdate"] += 1
+
+    lab.swarm.update_service(api, partial(monitor, seconds=3600))
+    eventually(lambda: lab.swarm.service(api).get("UpdateStatus", {}).get("State") == "updating")
+    leased.ask()
+    bridge.wait_for("converged", service=worker, version=2)
+    refused.write_text(sha256(lab.swarm.read(worker, "db")[0].encode()).hexdigest())
+    eventually(lambda: "ServiceUnhealthy" in str(lab.json("status", code=None)))
+    lab.swarm.update_service(api, partial(monitor, seconds=1))
+    bridge.wait_for("converged", service=api, version=2)
+
+    leased.ask()
+    leased.settle_on(3)
+    assert _roles(leased)[3] == "b"
+    assert bridge.lines("rolling_back")

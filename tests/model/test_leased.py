@@ -278,6 +278,8 @@ class LeasedModel(LeasedMachine):
             valid = filter(self.is_valid, self.look().mirrors_of("default", "db"))
             self.operator.rollback("db", min(m.identity.version for m in valid), "")  # as advised
             self.seconds_pass(60, rest=3)
+        # Two leases of 20 s may be renewed in turn for ever, without four quiet seconds between.
+        self.a_role_changes("mq", 60.0, 1e6)
         for name in LEASED:
             self.rotate(name, "", "")
         self.vault.write("key", "plain")
@@ -612,3 +614,21 @@ def test_the_newest_good_generation_is_never_surplus():
     model.rolled_back_by_hand("b")
     model.a_long_time_passes(20)
     model.teardown()
+
+
+def test_a_static_pair_keeps_its_good_password_while_services_crash_on_the_newer_one() -> None:
+    """I4: the next generation takes the role of the one that fails."""
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": False, "lags": True, "every": None, "verified": False}
+    model.begin(
+        ("rollback", "pause"), (2, 2), default=60.0, longest=200.0, kind="static", **settings
+    )
+    model.scaled("a", 1)
+    model.deployed_again("b", replicas=1, away=1, same=False)
+    model.a_whole_rotation("db", LATE, "")
+    model.teardown()
+
+
+def test_a_failure_is_forgotten_before_the_next_generation_is_issued() -> None:
+    """I11: in this run the service that failed is removed."""
+    run(LeasedModel, 481, steps=40)

@@ -27,6 +27,7 @@ from bridge.decide.credentials.usable import (
     rolled_back,
     usable_of,
 )
+from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import opening_of
@@ -78,6 +79,10 @@ def _issued(
     create, used = mint(target, found, reason, why, known), usable_of(found)
     if split := _split_pair(create, found, known.swarm):
         return replace(target, hold=split)
+    if create.rotate and reason != Reason.FORCED_BY_EXPIRY and _fails_beside_good(used, known):
+        message = f"a new generation waits for the rollback from {used[0].mirror.docker_name}"
+        hold = Hold(secret=create.secret, reason=Reason.RETIRING, message=message, waits=True)
+        return replace(target, hold=hold, failing=used[0].mirror)
     standby = standby_of(used[0], known) if used and create.rotate else None
     if standby is None or not standby.imminent:
         return replace(target, create=create)
@@ -87,6 +92,17 @@ def _issued(
     )
     hold = Hold(secret=create.secret, reason=Reason.WAITING_FOR_TURN, message=message, waits=True)
     return replace(target, hold=hold)
+
+
+def _fails_beside_good(used: Sequence[Generation], known: Context) -> bool:
+    """Return whether services fail on one role of a pair, and the idle one has a good password.
+
+    That password must stay (I4). So services go back to it, which frees the other role.
+    """
+    versions = [generation.mirror for generation in used]
+    if not any(version.good for version in versions[1:]) or versions[0].good:
+        return False
+    return is_stuck(versions[0], versions[1:], known.swarm, known.now)
 
 
 def _split_pair(
@@ -184,9 +200,14 @@ def _after_loss(
     in_turn: bool,
 ) -> Answer:
     """Return the replacement of a generation that is over, on request or as it vanished."""
-    if lost is None or lost.stage != Stage.VANISHED or asked:
-        return Reason.ROTATION_ASKED, "the one before is not used any more"
-    return _after_vanishing(target, lost, newest, known, in_turn=in_turn)
+    if lost and lost.stage == Stage.VANISHED and not asked:
+        return _after_vanishing(target, lost, newest, known, in_turn=in_turn)
+    if known.swarm.gone_services(newest) and not asked:
+        # A failure is forgotten with its service, which a manager that lags may only fail to list.
+        message = f"a service that had {newest.docker_name} is gone; the bridge looks once more"
+        return Hold(secret=newest.secret, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
+    reason = Reason.ROTATION_ASKED if asked else Reason.NEW_GENERATION
+    return reason, "the one before is not used any more"
 
 
 def _is_alone(newest: Generation, live: Iterable[Generation]) -> bool:

@@ -127,6 +127,15 @@ def outlived_marks(target: Target, now: float) -> list[Annotate]:
     ]
 
 
+def failing_marks(target: Target, now: float) -> Iterator[Annotate]:
+    """Set aside for all services the generation whose static role the next one needs."""
+    if target.failing:
+        why = "tasks fail on it since its bake, and the next generation needs its role"
+        put = {aside_label(): Quarantine(By.FAILURE, timestamp(now), why).write()}
+        why = f"set aside for all services: {why}"
+        yield Annotate.on(target.failing, reason=Reason.ROLL_FAILED, why=why, put=put)
+
+
 def gone_marks(instance: str, swarm: SwarmView) -> list[Chain]:
     """Drop what is written down of services that are no longer there, in one write a version.
 
@@ -134,12 +143,9 @@ def gone_marks(instance: str, swarm: SwarmView) -> list[Chain]:
     back. What its last tasks have, they keep by themselves. Whether a service is gone is looked at
     once more immediately before the write: a look may be torn, or that of a manager which lags.
     """
-    if swarm.blind:
-        return []
-    alive = swarm.service_by_id.keys() | swarm.unclear
     notes: list[Chain] = []
     for mirror in swarm.mirrors:
-        if mirror.instance == instance and (gone := mirror.about - alive):
+        if mirror.instance == instance and (gone := swarm.gone_services(mirror)):
             labels = labels_by_service(swarm.secret_by_id[mirror.id].labels)
             drop = frozenset[str]().union(*(labels[service] for service in gone))
             why = "services that are gone are forgotten"

@@ -47,6 +47,7 @@ class Target:
         destroyed: Ids of the mirrors whose version is destroyed in Vault, or whose lease is over.
         outlived: Mirrors that Vault does not have any more since it was restored from an older
             snapshot, and that have no mark of it yet.
+        failing: A generation that is set aside now, so that its static role becomes free.
         ended: Ids of the generations that no service is pointed at any more.
         unproven: Why no service is pointed at a generation yet, by its id.
         urgent: Why services must leave a generation now, by its id.
@@ -64,6 +65,7 @@ class Target:
     current: Identity | None = None
     destroyed: frozenset[str] = frozenset()
     outlived: tuple[SecretVersion, ...] = ()
+    failing: SecretVersion | None = None
     ended: frozenset[str] = frozenset()
     unproven: Mapping[str, Hold] = field(default_factory=dict)
     urgent: Mapping[str, str] = field(default_factory=dict)

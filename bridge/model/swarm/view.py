@@ -126,6 +126,11 @@ class SwarmView:
         alive = self.service_by_id.keys() | self.unclear
         return tuple(mirror.without_gone(alive) for mirror in read)
 
+    def gone_services(self, version: SecretVersion) -> frozenset[str]:
+        """Return the ids of the services that a version's labels name and this read lacks."""
+        missing = (id_ for id_ in version.about if id_ not in self.service_by_id)
+        return frozenset(() if self.blind else missing) - self.unclear
+
     def wish_to(self, do: Do, name: str) -> OperatorRequest | None:
         """Return the wish for a secret if it is of this command, and was not refused."""
         wish = self.wishes.get(name)

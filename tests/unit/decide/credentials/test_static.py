@@ -47,7 +47,7 @@ from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
-from tests.unit.decide.versions.test_failing import API, ended
+from tests.unit.decide.versions.test_failing import API, DONE, ended
 
 PAIR = StaticRoles("", "database", ("a", "b"))
 ALONE = StaticRoles("", "database", ("a",))
@@ -139,6 +139,18 @@ def test_the_good_password_stays_where_a_service_was_deployed_with_a_bad_one() -
     seen = world({"a": 3 * DAY, "b": 2 * DAY}, *secrets, on="db_v2", tasks=[ended(60), ended(20)])
     seen = replace(seen, swarm=replace(seen.swarm, services=(API,)))
     assert mints(planned(seen, configured(rotate_every=DAY))) == []
+
+
+@pytest.mark.parametrize("due", [True, False])
+def test_what_fails_after_its_bake_is_set_aside_when_its_role_is_needed(due: bool) -> None:
+    newest = password(2, "b", 2 * DAY, good=False)
+    secrets = password(1, "a", 3 * DAY), replace(newest, labels={**newest.labels, **DONE})
+    seen = world({"a": 3 * DAY, "b": 2 * DAY}, *secrets, on="db_v2", tasks=[ended(60), ended(20)])
+    seen = replace(seen, swarm=replace(seen.swarm, services=(API,)))
+    plan = planned(seen, configured(rotate_every=DAY if due else None))
+    assert mints(plan) == []
+    set_aside = [n.docker_name for n in actions_of(plan, Annotate) if aside_label() in n.put]
+    assert set_aside == ["db_v2"] * due
 
 
 def test_it_is_rotated_well_before_vault_does_so_by_itself() -> None:
