@@ -13,7 +13,7 @@ from rich.text import Text
 
 from bridge.decide.forecast import foresee
 from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp

@@ -42,8 +42,8 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import StoredFile, read_parts
 from bridge.model.stored.leased import held_by
-from bridge.model.stored.parts import StoredFile, read_parts
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import swapped
@@ -51,8 +51,7 @@ from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import FILE, REMADE, SHAPE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
-from bridge.servers.label_writes import write_labels
-from bridge.servers.state_config import write_state
+from bridge.servers.label_writes import write_labels, write_state
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, StillRunning

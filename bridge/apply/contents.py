@@ -8,7 +8,7 @@ from contextlib import suppress
 from bridge.errors import NotFound, SwarmRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
-from bridge.model.stored.parts import StoredFile, first_labels, part_labels, part_names
+from bridge.model.stored.docker_secret import StoredFile, first_labels, part_labels, part_names
 from bridge.model.versions.labels import SAME, UNCHANGED
 from bridge.servers.swarm import Swarm
 

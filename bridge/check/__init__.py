@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from bridge.check.audit import check_audit
-from bridge.check.http_server import check_http
 from bridge.check.logins_and_probes import check_drivers
-from bridge.check.receivers import check_receivers
+from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
 from bridge.check.swarm import check_swarm
 from bridge.check.vault import check_vault
-from bridge.check.vault_status import check_status
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.findings import Finding, Level

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
-from bridge.check.lease_roles import check_leases
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import NAME, Settings, VaultSettings
@@ -18,11 +18,19 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_at_vault
-from bridge.report.policy.rules import LOOKUP_SELF, needed_lease_rules, own_rules, rules_for
+from bridge.report.policy.rules import (
+    LOOKUP_SELF,
+    needed_lease_rules,
+    own_rules,
+    rules_for,
+    token_role_command,
+    token_role_rule,
+)
 from bridge.report.status.origin import CREDENTIAL_SOON
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.http import FORCED_TOKEN
+from bridge.sources.checks import check_rules, span
 from bridge.sources.kind import keys_of
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import Units
@@ -171,3 +179,73 @@ def _check_credential(vault: Vault, now: float) -> Iterator[Finding]:
             f"the bridge's secret id expires at {timestamp(ends)}: put a fresh one into its file"
         )
         yield Finding(Level.WARNING, "vault", message)
+
+
+def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
+    """Report whether the bridge's token may keep leases, and whether custody can outlive it."""
+    try:
+        own = vault.own_token()
+    except VaultRefused:
+        return
+    except VaultError as error:
+        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+        return
+    if own.get("type") == "batch":
+        message = (
+            "the bridge's token is a batch token, which makes no other and has no accessor: set"
+            " `token_type=service` on the role that we log in with"
+        )
+        yield Finding(Level.ERROR, "vault", message, Exit.HELD)
+    elif settings.custody is None and own and not own.get("period"):
+        message = (
+            "without `vault.custody` each credential depends on its own login, which expires with"
+            f" its lease of {span(float(own.get('ttl') or 0))}: set `token_period` on the role, or"
+            " better `vault.custody.token_role`"
+        )
+        yield Finding(Level.ERROR, "vault", message, Exit.HELD)
+    yield from check_rules(vault, "vault", needed_lease_rules(desired, settings))
+    if settings.custody:
+        yield from _check_token_role(vault, settings)
+
+
+def _check_token_role(vault: Vault, settings: VaultSettings) -> Iterator[Finding]:
+    """Report whether the token role makes tokens that a lease can hang on."""
+    where = "vault.custody.token_role"
+    rule = token_role_rule(settings)
+    try:
+        role = vault.leases.token_role()
+    except VaultRefused as error:
+        yield Finding(Level.WARNING, where, str(error) + (to_grant(rule) if rule else ""))
+        return
+    except VaultError as error:
+        yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)
+        return
+    for message in token_role_faults(role):
+        words = f"{message}: `{token_role_command(settings)}`"
+        yield Finding(Level.ERROR, where, words, Exit.HELD)
+
+
+def token_role_faults(role: Mapping[str, Any] | None) -> list[str]:
+    """Return what keeps a lease from hanging on the tokens of a token role.
+
+    A lease ends with the token that made it. So that token must be nobody's child, or it ends with
+    its parent; must be renewable, or it ends with its provisional life; and a service token, since
+    a batch token has no accessor.
+
+    Args:
+        role: Vault's answer; None where there is no such role.
+    """
+    if role is None:
+        return ["there is no such token role"]
+    faults = []
+    if not role.get("orphan"):
+        faults.append(
+            "its tokens are not orphans, so each credential expires with the bridge's login"
+        )
+    if not role.get("renewable", True):
+        faults.append("its tokens are not renewable, so each credential expires after minutes")
+    if role.get("token_type") not in ("service", "default-service"):
+        faults.append("its tokens need not be service tokens, and others have no accessor")
+    if not role.get("allowed_policies"):
+        faults.append("it allows no policy, so its tokens may make no credential")
+    return faults

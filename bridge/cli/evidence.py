@@ -16,9 +16,8 @@ import click
 
 from bridge import encode
 from bridge.cli.completion import configured
-from bridge.cli.option_values import moment
 from bridge.cli.output import say
-from bridge.cli.shared import Options, command, print_json
+from bridge.cli.shared import Options, command, moment, print_json
 from bridge.errors import BridgeError, ConfigError, Exit, VaultUnreachable
 from bridge.runtime.text_files import read_lines, read_text
 

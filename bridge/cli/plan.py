@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.option_values import STDIO
-from bridge.cli.shared import Options, command, console, open_loop, print_json
+from bridge.cli.shared import STDIO, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
 
 if TYPE_CHECKING:

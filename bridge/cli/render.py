@@ -133,7 +133,7 @@ def _warn_of_pending(names: Names, view: SwarmView) -> None:
 
 
 def _keys(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
-    from bridge.report.setup.stack_keys import assumed_keys, keys_in_configuration, keys_in_files
+    from bridge.report.setup.render import assumed_keys, keys_in_configuration, keys_in_files
 
     if stack.services:
         keys = keys_in_files(stack, desired, view)

@@ -13,9 +13,8 @@ import click
 
 from bridge import encode
 from bridge.cli.completion import configured, unmapped
-from bridge.cli.option_values import version_or_name
 from bridge.cli.output import say
-from bridge.cli.shared import Duration, OptionalValue, Options, command, print_json
+from bridge.cli.shared import Duration, OptionalValue, Options, command, print_json, version_or_name
 from bridge.errors import ConfigError, Exit
 from bridge.model.stored.requests import Until
 

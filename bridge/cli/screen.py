@@ -14,15 +14,14 @@ from rich.segment import ControlType
 from rich.text import Text
 
 from bridge.encode.console import TextConsole
-from bridge.report.terminal.colours import DONE, HELD
 from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, follow
-from bridge.report.terminal.rows import print_words
+from bridge.report.terminal.rows import DONE, HELD, print_words
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
     from bridge.model.cycle.conditions import Condition
-    from bridge.model.cycle.report import CycleReport
+    from bridge.model.cycle.plan import CycleReport
 
 REFRESHES = 2.0
 """Refreshes a second: the lines count seconds between two cycles."""

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.option_values import STDIO
-from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
+from bridge.cli.shared import STDIO, Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
 

@@ -16,14 +16,21 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.defaults import fill_in
 from bridge.config.docker_context import current_engine
-from bridge.config.files import lacking_field
 from bridge.config.include import read_whole
-from bridge.config.probing import precheck_of, probes_of
-from bridge.config.rules import contradictions, doubts
-from bridge.config.secrets import File, Lease, Order, Secret, origin_of
-from bridge.config.unlisted import Discovery, Tree
+from bridge.config.rules import contradictions, doubts, lacking_field
+from bridge.config.schema import own_paths
+from bridge.config.secrets import (
+    Discovery,
+    File,
+    Lease,
+    Order,
+    Secret,
+    Tree,
+    origin_of,
+    precheck_of,
+    probes_of,
+)
 from bridge.config.validation_errors import translated
-from bridge.config.vault_status import own_paths
 from bridge.errors import ConfigError, Problem
 from bridge.keys.values import in_folder
 from bridge.model.configuration.desired import (

@@ -6,24 +6,26 @@ and the user sees every mistake at once.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.config.files import files_in, for_its_kind, mistakes_in_files
-from bridge.config.probing import contradictions_of
-from bridge.config.vault_status import overlaps
+from bridge.config.schema import overlaps
+from bridge.config.secrets import contradictions_of
 from bridge.config.yaml_file import Source
 from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
+from bridge.keys.base import Model
 from bridge.keys.durations import duration, duration_text
 from bridge.keys.values import docker_host, is_plain_and_remote
+from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
 from bridge.model.swarm.service import place_of, short_target
-from bridge.model.versions.names import name_of_file
+from bridge.model.versions.names import MAX_NAME, name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
-from bridge.sources.validation import mapping
+from bridge.sources.validation import Mistakes, mapping, of_template
 
 
 def contradictions(source: Source) -> list[Problem]:
@@ -279,6 +281,90 @@ def _trigger(data: dict[str, Any]) -> Found:
                 yield ("poll", "trigger"), message
 
 
+def _matches(data: object, pattern: tuple[str, ...], at: Key = ()) -> Iterator[tuple[Key, Any]]:
+    if not pattern:
+        yield at, data
+        return
+    here = mapping(data)
+    for key in here if pattern[0] == "*" else [pattern[0]] if pattern[0] in here else []:
+        yield from _matches(here[key], pattern[1:], (*at, key))
+
+
+_PER_FILE = ("format", "template", "decode")
+_FOR_ONE_FILE = {
+    "stack_keys": "`vault-bridge render COMPOSE_FILE` finds the key of each file",
+    "adopt_names": "hand-made files are replaced, not adopted",
+}
+
+
+def files_in(secret: object) -> Mapping[str, Any]:
+    """Return the raw ``files`` of a secret."""
+    return mapping(mapping(secret).get("files"))
+
+
+def for_its_kind(secret: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a secret as its kind is asked about it: with files, as if it took all fields."""
+    if not files_in(secret):
+        return secret
+    plain = {key: value for key, value in secret.items() if key not in _PER_FILE}
+    kv = {key: value for key, value in mapping(secret.get("kv")).items() if key != "field"}
+    return plain | {"format": "json"} | ({"kv": kv} if kv else {})
+
+
+def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
+    """Yield what is wrong with the ``files`` of all secrets."""
+    secrets = mapping(data.get("secrets"))
+    taken = {name.lower(): f"the secret `{name}`" for name in secrets}
+    for name, secret in secrets.items():
+        if files_in(secret):
+            yield from _beside_files(name, secret)
+        for file, given in files_in(secret).items():
+            at, stem = ("secrets", name, "files", file), name_of_file(name, str(file))
+            yield from (((*at, *key), text) for key, text in _of_content(mapping(given)))
+            if len(stem) > MAX_NAME:
+                yield at, f"`{stem}` has more than {MAX_NAME} characters: shorten one of the names"
+            if other := taken.get(stem.lower()):
+                yield (
+                    at,
+                    f"its Docker secrets are called {stem}_vN, as those of {other}: rename one",
+                )
+            taken[stem.lower()] = f"the file `{file}` of `{name}`"
+
+
+def _beside_files(name: str, secret: Mapping[str, Any]) -> Mistakes:
+    keys: list[tuple[str, ...]] = [(key,) for key in _PER_FILE if key in secret]
+    keys += [("kv", "field")] if "field" in mapping(secret.get("kv")) else []
+    for key in keys:
+        yield ("secrets", name, *key), "each of the `files` has its own: move this there"
+    for only, instead in _FOR_ONE_FILE.items():
+        if only in secret:
+            yield ("secrets", name, only), f"this is for a secret without `files`: {instead}"
+
+
+def _of_content(file: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    takes_all = file.get("format", "raw") != "raw"
+    if ("field" in file) + ("template" in file) + takes_all != 1:
+        yield (), "exactly one of `field`, `template` and `format: json` or `dotenv` is needed"
+    elif "template" in file:
+        yield from ((key[2:], message) for key, message in of_template("", file))
+    elif takes_all and "decode" in file:
+        yield ("decode",), "it is for one `field`: leave this out"
+
+
+def lacking_field(kind: AnyKind, section: Model, content: Content) -> str:
+    """Return what a file asks for that no credential of this kind has; empty if there is nothing.
+
+    That holds only this secret, as a field does that a KV version lacks.
+    """
+    for name, file in content.files if kind.noun.leased else ():
+        template = f"{{{{ fields[{json.dumps(file.field)}] }}}}" if file.field else file.template
+        secret = {kind.key: section.model_dump(), "template": template}
+        for key, message in kind.mistakes("", secret, {}) if template else ():
+            if key[-1] == "template":
+                return f"file {name}: {message}"
+    return ""
+
+
 _RULES = (
     _trigger,
     _docker,
@@ -295,12 +381,3 @@ _RULES = (
     _targets,
     overlaps,
 )
-
-
-def _matches(data: object, pattern: tuple[str, ...], at: Key = ()) -> Iterator[tuple[Key, Any]]:
-    if not pattern:
-        yield at, data
-        return
-    here = mapping(data)
-    for key in here if pattern[0] == "*" else [pattern[0]] if pattern[0] in here else []:
-        yield from _matches(here[key], pattern[1:], (*at, key))

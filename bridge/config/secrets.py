@@ -1,27 +1,129 @@
-"""The part of the configuration about secrets: where each comes from, and where it goes."""
+"""The parts of the configuration about secrets: their sources, services, checks and trees."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
+from pathlib import Path
 from typing import Annotated, Any, Literal, cast
+from urllib.parse import unquote, urlsplit
 
-from pydantic import BeforeValidator, Field, create_model
+from pydantic import AfterValidator, BeforeValidator, Field, create_model
 
-from bridge.config.probing import Precheckable
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
+    Count,
+    DatabaseUrl,
     Digits,
     Duration,
+    Interval,
     MaxAge,
     Mode,
     Name,
     Percent,
+    ProbeUrl,
     ServiceName,
     ServicePattern,
     Target,
     VaultPath,
+    in_folder,
 )
+from bridge.model.configuration.desired import PATH
+from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
+from bridge.model.versions.names import is_valid_name
 from bridge.sources.kind import AnyKind
+from bridge.sources.kv.kind import KvTreeSection
+from bridge.sources.validation import Mistakes, mapping
+
+
+class Verify(Model):
+    """What a service must do on a new version before that is good there. One of `http` and `exec`.
+
+    The bridge does it from where it runs, once the tasks have stayed up for `rollout.bake`.
+    """
+
+    http: ProbeUrl | None = None
+    """URL to request; `{service}` in it is the service's name, as in `http://{service}:8080/healthz`."""
+    expect: Annotated[int, Field(ge=100, le=599)] | None = None
+    """Status that it has to answer; 200 by default. Redirects are not followed."""
+    ca_file: Text | None = None
+    """PEM file of a private CA for an `https` URL."""
+    exec: Annotated[list[Text], Field(min_length=1)] | None = None
+    """Program and arguments, run without a shell; it has to exit with 0. `{service}` as above."""
+    interval: Interval = 5.0
+    """Time from one try to the next."""
+    timeout: Interval = 10.0
+    """Longest time for one try."""
+    retries: Count = 3
+    """Failures in a row after which the roll has failed."""
+
+
+class Login(Model):
+    """The database that each new credential has to log in to before any service has it."""
+
+    url: DatabaseUrl
+    """`postgresql://HOST:PORT/DATABASE`, or `mysql://HOST:PORT/DATABASE`, also for MariaDB. Vault
+    makes the user."""
+    sslmode: Literal["disable", "prefer", "require", "verify-full"] | None = None
+    """How the login is encrypted, in libpq's words. Absent: `verify-full` with a `ca_file`, else
+    `prefer`."""
+    ca_file: Text | None = None
+    """PEM file of a private CA."""
+
+
+def _url_alone(value: object) -> object:
+    return {"url": value} if isinstance(value, str) else value
+
+
+Precheckable = Annotated[Login, BeforeValidator(_url_alone, json_schema_input_type=str | Login)]
+"""Mostly no more than a URL."""
+
+
+def precheck_of(login: Login, folder: Path) -> Precheck:
+    """Return the database; a relative path is meant from the file's folder."""
+    parts = urlsplit(login.url)
+    engine = Engine.POSTGRESQL if parts.scheme.startswith("postgres") else Engine.MYSQL
+    default = Tls.VERIFY_FULL if login.ca_file else Tls.PREFER
+    return Precheck(
+        engine=engine,
+        host=parts.hostname or "",
+        port=parts.port or PORTS[engine],
+        database=unquote(parts.path.strip("/")),
+        tls=Tls(login.sslmode) if login.sslmode else default,
+        ca_file=in_folder(folder, login.ca_file),
+    )
+
+
+PORTS = {Engine.POSTGRESQL: 5432, Engine.MYSQL: 3306}
+
+
+def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
+    """Return the probes in the order of the file; relative paths are meant from its folder."""
+    return tuple(
+        Probe(
+            services=services,
+            http=one.http or "",
+            expect=one.expect or 200,
+            ca_file=in_folder(folder, one.ca_file),
+            command=tuple(one.exec or ()),
+            interval=one.interval,
+            timeout=one.timeout,
+            retries=one.retries,
+        )
+        for services, one in verify.items()
+    )
+
+
+def contradictions_of(data: dict[str, Any]) -> Mistakes:
+    """Yield the mistakes that lie between the keys of one probe."""
+    for services, one in mapping(data.get("verify")).items():
+        given = mapping(one)
+        if ("http" in given) == ("exec" in given):
+            yield ("verify", services), "exactly one of `http` and `exec` is needed"
+        for key in ("expect", "ca_file"):
+            if key in given and "http" not in given:
+                yield ("verify", services, key), "this is for `http`"
+
 
 MAX_FILES = 32
 
@@ -175,3 +277,72 @@ def origin_of(secret: Secret, kinds: tuple[AnyKind, ...]) -> tuple[AnyKind, Mode
         if section is not None:
             return kind, section
     raise LookupError("no kind")
+
+
+def _granted(value: object) -> object:
+    """Take a list of services for what it is short for: they may ask for any secret."""
+    if isinstance(value, list):
+        value = dict.fromkeys(value, "*") if all(isinstance(s, str) for s in value) else value
+    if isinstance(value, dict):
+        return {name: [one] if isinstance(one, str) else one for name, one in value.items()}
+    return value
+
+
+AllowServices = Annotated[
+    dict[Text, list[Text]],
+    BeforeValidator(_granted, json_schema_input_type=list[Text] | dict[Text, Text | list[Text]]),
+]
+
+
+class Discovery(Model):
+    """Which services may ask for a secret by label."""
+
+    allow_services: AllowServices
+    """Patterns of services' names, as in `shop_*`: these may ask for every secret of this bridge.
+    Or a mapping of such patterns to patterns of secrets' names, as in `shop_*: [shop_*, smtp]`:
+    then these may ask for those alone."""
+
+
+def _pattern(value: str) -> str:
+    if value.count(PATH) != 1 or not is_valid_name(value.replace(PATH, "x")):
+        raise ValueError(
+            f"a name with `{PATH}` in it once is needed, as in shop_{PATH}, and else with letters,"
+            " digits, `_`, `-` and `.` alone"
+        )
+    return value
+
+
+class Tree(Model):
+    """Many secrets: each path below one prefix is one, without a line of its own.
+
+    They go to the services that ask for them by label, or that refer to a version.
+    """
+
+    kv: KvTreeSection
+    """Where they are."""
+    name: Annotated[Text, AfterValidator(_pattern)]
+    """Their names, as in `shop_{path}`. `{path}` stands for the path below the prefix, with `_` for
+    `/`."""
+    format: Literal["raw", "json", "dotenv"] | None = None
+    """`raw` takes one `field` of each and is the default; `json` and `dotenv` take all fields."""
+    field: Text | None = None
+    """The one field to take, for the format `raw`."""
+    template: Text | None = None
+    """A jinja2 template in place of a format, as for one secret."""
+    decode: Literal["base64", "base64url"] | None = None
+    """As for one secret."""
+    trailing_newline: Literal["keep", "strip", "add"] | None = None
+    """As for one secret."""
+    template_driver: Literal["golang"] | None = None
+    """As for one secret."""
+    include: list[Text] = []
+    """Patterns of paths below the prefix, as in `*/db`; all others are left out. `*` stands for any
+    characters, `/` too."""
+    exclude: list[Text] = []
+    """Patterns of paths below the prefix that are left out."""
+    mirror: Literal["used", "always"] = "used"
+    """Whether a path is only mirrored once a service needs it, or always."""
+    max_secrets: Count = 500
+    """Most paths that it may have. Where there are more, nothing new is mirrored."""
+    max_age: MaxAge | None = None
+    """As for one secret."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.versions.needed import needed_by
+from bridge.decide.versions.prune import needed_by
 from bridge.model.cycle.actions import Action, Annotate, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import HOLDS_ROTATION, State

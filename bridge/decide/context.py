@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.cycle.actions import Action, Chain, action_key
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -73,3 +74,31 @@ class Context:
     def vault(self) -> VaultView:
         """The latest look at Vault."""
         return self.world.vault
+
+
+def backoff_of(action: Action, known: Context) -> Backoff | None:
+    """Return what an earlier failure of an action makes it wait for; None where nothing does."""
+    backoff = known.memory.backoffs.get(action_key(action))
+    return backoff if backoff and backoff.until > known.now else None
+
+
+def backoffs_of(chain: Chain, known: Context) -> list[Backoff]:
+    """Return what earlier failures of a chain's actions make it wait for."""
+    return [backoff for action in chain if (backoff := backoff_of(action, known))]
+
+
+def trying_again(name: str, service: str, backoff: Backoff) -> Hold:
+    """Return the hold on what waits for another try.
+
+    Args:
+        name: Name of the secret.
+        service: Name of the service; empty where none is concerned.
+    """
+    return Hold(
+        secret=name,
+        reason=backoff.reason,
+        message=backoff.message,
+        service=service,
+        until=backoff.until,
+        waits=backoff.passes,
+    )

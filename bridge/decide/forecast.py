@@ -31,9 +31,14 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.docker_secret import (
+    DockerSecret,
+    StoredFile,
+    first_labels,
+    part_labels,
+    part_names,
+)
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
-from bridge.model.stored.parts import StoredFile, first_labels, part_labels, part_names
 from bridge.model.stored.requests import WISH, read_wishes
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp

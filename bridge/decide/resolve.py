@@ -33,8 +33,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.file_fields import read_ask
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.service_labels import read_ask
 from bridge.model.text.suggestions import nearest
 from bridge.model.versions.labels import PREFIX
 

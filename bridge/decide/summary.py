@@ -5,28 +5,30 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.decide.backoffs import backoffs_of
-from bridge.decide.context import Context
+from bridge.decide.context import Context, backoffs_of
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import Decision
 from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
+from bridge.decide.rollout.records import changed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
-from bridge.decide.standing import with_standing
-from bridge.decide.unmet import no_secrets, notices_of, services_without
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
-from bridge.decide.versions.needed import needed_by
 from bridge.decide.versions.overdue import Age, age_of, created_at, oldest_running
+from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Chain, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Do, pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
 
 _WORST_FIRST = (State.DEGRADED, State.HELD, State.ROLLING)
@@ -313,3 +315,106 @@ def _unmapped(name: str, mirrors: Sequence[SecretVersion], known: Context) -> Co
         versions=tuple(sorted(mirror.identity.version for mirror in mirrors)),
         created=_created(running),
     )
+
+
+def with_standing(
+    conditions: Iterable[Condition],
+    swarm: SwarmView,
+    instance: str,
+    rollouts: Mapping[str, RolloutStatus] | None = None,
+) -> Iterator[Condition]:
+    """Yield the conditions with their services' tasks and phases, and the time of the last change.
+
+    A change is what the bridge has written down: a mirror, the begin and the end of a roll, a mark.
+    """
+    for condition in conditions:
+        mirrors = swarm.mirrors_of(instance, condition.name)
+        services = tuple(
+            _service(found, mirrors, swarm, rollouts or {}) for found in condition.services
+        )
+        changes = [service.changed for service in services if service.changed is not None]
+        changes += [VersionHistory(mirror).changed for mirror in mirrors]
+        yield replace(condition, services=services, changed=max(changes, default=None))
+
+
+def _service(
+    condition: ServiceCondition,
+    mirrors: tuple[SecretVersion, ...],
+    swarm: SwarmView,
+    rollouts: Mapping[str, RolloutStatus],
+) -> ServiceCondition:
+    service = swarm.service_by_name.get(condition.name)
+    if service is None:
+        return condition
+    held = service.secret_ids.intersection(mirror.id for mirror in mirrors)
+    return replace(
+        condition,
+        tasks=(_ready(service, held, swarm), service.desired_tasks),
+        changed=changed_at(service, mirrors),
+        phase=rollouts[service.name].phase if service.name in rollouts else None,
+    )
+
+
+def _ready(service: Service, held: frozenset[str], swarm: SwarmView) -> int:
+    """Return how many tasks run with the version that the service refers to now, if it has one."""
+    tasks = swarm.tasks_by_service.get(service.id, ()) if held else ()
+    return sum(task.running and held <= task.secret_ids for task in tasks)
+
+
+def services_without(
+    holds: Iterable[Hold], known: Context
+) -> dict[str, Sequence[ServiceCondition]]:
+    """Return the conditions of services that do not get what is asked for, by secret's name.
+
+    They are not in the swarm, or their own label asks for what is not to be had.
+
+    Args:
+        holds: All that were found.
+    """
+    absent = (hold for hold in holds if hold.reason == Reason.SERVICE_MISSING)
+    labels = (hold for hold in known.unmet if hold.service)
+    found: dict[str, Sequence[ServiceCondition]] = {}
+    for asked_by, each in ((AskedBy.FILE, absent), (AskedBy.LABEL, labels)):
+        for hold in each:
+            condition = ServiceCondition(
+                name=hold.service,
+                version=None,
+                state=State.ROLLING if hold.waits else State.HELD,
+                reason=hold.reason,
+                message=hold.message,
+                asked_by=asked_by,
+            )
+            found[hold.secret] = (*found.get(hold.secret, ()), condition)
+    return found
+
+
+def notices_of(names: Iterable[str], known: Context) -> dict[str, Hold]:
+    """Return what is wrong with a path that would have the name of a secret that there is."""
+    secrets = set(names)
+    return {
+        hold.secret: hold for hold in known.unmet if hold.secret in secrets and not hold.service
+    }
+
+
+def no_secrets(
+    names: Iterable[str], without: Mapping[str, Sequence[ServiceCondition]], known: Context
+) -> Iterator[Condition]:
+    """Yield a condition for each tree, path and label from which there is no secret.
+
+    Args:
+        names: Those that have a condition already.
+        without: The services that ask for what is not to be had.
+    """
+    told = set(names)
+    for hold in sorted(known.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
+        if hold.secret not in told:
+            told.add(hold.secret)
+            yield Condition(
+                name=hold.secret,
+                state=State.ROLLING if hold.waits else State.HELD,
+                reason=hold.reason,
+                message=hold.message,
+                vault_version=None,
+                running_version=None,
+                services=tuple(without.get(hold.secret, ())),
+            )

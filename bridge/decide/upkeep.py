@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
-from bridge.decide.rollout.completion import approvals_over, commands_over, good_mark
 from bridge.decide.rollout.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.choose import Versions
+from bridge.decide.versions.failing import fails_after_all
 from bridge.decide.versions.marks import failing_marks, gone_marks, outlived_marks, unused_marks
 from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import Target
-from bridge.model.cycle.actions import Chain, NoteState
+from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
+from bridge.model.stored.requests import APPROVED, Approval
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.labels import REFUSED
+from bridge.model.versions.labels import ASKED, GOOD, REFUSED
 
 
 def keep_up(versions: Versions, services: Services, known: Context) -> Decision:
@@ -86,3 +89,60 @@ def _deletions(target: Target, known: Context) -> list[float]:
     if not isinstance(document, KvDocument):
         return []
     return [v.deletion_time for v in document.versions.values() if v.deletion_time is not None]
+
+
+def good_mark(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> Iterator[Annotate]:
+    """Mark the newest version good once all services but jobs are done, and one has run it."""
+    newest = target.mirrors[0] if target.mirrors and not context.swarm.blind else None
+    if newest is None or newest.good or newest.quarantined or newest.id in target.ended:
+        return
+    witnesses = [rollout for rollout in rollouts if not rollout.reruns]
+    if all(_is_done(r, newest) for r in witnesses) and any(_has_run(r, newest) for r in witnesses):
+        why = "it is good: every service has converged and baked on it"
+        put = {GOOD: timestamp(context.now)}
+        yield Annotate.on(newest, reason=Reason.CONVERGED, why=why, put=put)
+
+
+def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Not if the service has failed since its bake: its rollback target would be revoked."""
+    service, context = rollout.service, rollout.context
+    ids = {ref.secret_id for ref in rollout.bindings[version.secret].files.references}
+    if ids != {version.id} or version.is_rolling_to(service.id):
+        return False
+    baked = version.rolled(service.id) or rollout.baked
+    return baked and not fails_after_all(service, version, context.swarm, context.now)
+
+
+def _has_run(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    ran = version.rolled(service.id) or service.desired_tasks > 0
+    return ran and not version.is_untried_by(service.id)
+
+
+def commands_over(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> Iterator[Annotate]:
+    """Drop the commands that all services have followed; until then evidence names the operator."""
+    asked = [version for version in target.own if version.asked]
+    if asked and not context.swarm.blind and all(r.reruns or _rests(r, target) for r in rollouts):
+        why = "what an operator asked for is done"
+        for version in asked:
+            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ASKED}))
+
+
+def _rests(rollout: ServiceRollout, target: Target) -> bool:
+    service_id, files = rollout.service.id, rollout.bindings[target.secret.name].files
+    wanted = target.for_service(service_id)
+    there = wanted is None or all(ref.secret_id == wanted.id for ref in files.references)
+    return there and not any(version.is_rolling_to(service_id) for version in target.own)
+
+
+def approvals_over(target: Target, approvals: Mapping[str, Approval]) -> Iterator[Chain]:
+    """Drop an approval whose version is good, or no longer the newest."""
+    name, approval = target.secret.name, approvals.get(target.secret.name)
+    newest = next((version for version in target.mirrors if not version.withdrawn), None)
+    if approval and newest and (newest.good or not approval.covers(newest.identity)):
+        why = f"the approval of version {approval.version} of {name} no longer applies"
+        yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)

@@ -22,8 +22,7 @@ from bridge.evidence.records import Author, Body, acts_of, asked
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.renewals import is_written, keeps_alive
+from bridge.model.cycle.plan import Plan, is_written, keeps_alive
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event

@@ -19,13 +19,12 @@ from bridge.model.cycle.actions import (
     TendGeneration,
 )
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.renewals import is_renewal
+from bridge.model.cycle.plan import is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.requests import Approval, OperatorRequest
-from bridge.model.stored.rotation_request import Request
+from bridge.model.stored.requests import Approval, OperatorRequest, Request
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp

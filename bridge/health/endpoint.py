@@ -19,7 +19,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from bridge.model.reporting.events import Event
-from bridge.model.reporting.health import Health
+from bridge.model.reporting.vitals import Health
 from bridge.runtime.logs import logger
 
 RETRY = 2.0

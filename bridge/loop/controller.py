@@ -20,9 +20,8 @@ from bridge.loop.reconcile import Reconciler, Step
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.leadership import TTL
 from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.plan_file import PlanFile
-from bridge.model.cycle.report import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import words_of_vault
@@ -37,7 +36,7 @@ from bridge.runtime.clock import Clock
 from bridge.runtime.logs import identify, logger
 from bridge.runtime.processes import this_account, this_host
 from bridge.runtime.wakeup import Wakeup
-from bridge.servers.state_config import write_state
+from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 

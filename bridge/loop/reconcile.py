@@ -24,9 +24,8 @@ from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory, Outcome, Result
-from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.plan_file import PlanFile
-from bridge.model.cycle.renewals import is_written
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.vault.view import VaultView
@@ -36,7 +35,7 @@ from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_host
-from bridge.servers.state_config import write_refusals, write_state
+from bridge.servers.label_writes import write_refusals, write_state
 from bridge.servers.vault.background import BackgroundWrites
 
 

@@ -6,8 +6,7 @@ from contextlib import suppress
 
 from bridge.config import Configuration
 from bridge.errors import Cancelled
-from bridge.leader.fence import Lead
-from bridge.leader.lease import Lease
+from bridge.leader.lease import Lead, Lease
 from bridge.model.cycle.leadership import TTL
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock

@@ -17,8 +17,8 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.payload import Concealed, render
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.requests import Adopted
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.adopted import Adopted
 from bridge.model.versions.names import names_by_hand
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.vault.read import look_at_vault

@@ -19,8 +19,7 @@ from bridge.leader.lease import holder_of
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.leadership import TTL, Holder
 from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.requests import Do, OperatorRequest, Until
 from bridge.model.swarm.view import SwarmView

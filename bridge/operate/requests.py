@@ -12,12 +12,9 @@ from typing import Any
 
 from bridge import encode
 from bridge.decide.inferred import without_vault
-from bridge.decide.versions.cautions import cautions, way_back, what_is_retried
+from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
+from bridge.decide.versions.commands import former_of, instead_of_former, joined, lifted
 from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.former import former_of, instead_of_former
-from bridge.decide.versions.lifted import lifted
-from bridge.decide.versions.pending import joined
-from bridge.decide.versions.resuming import resumption
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -27,6 +24,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.requests import (
     APPROVED,
     WISH,
+    Adopted,
     Approval,
     Do,
     OperatorRequest,
@@ -41,10 +39,9 @@ from bridge.model.stored.state_size import MAX_REASON, shortened
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import moment, timestamp
-from bridge.model.versions.adopted import Adopted
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.runtime.clock import Clock
-from bridge.servers.state_config import write_state
+from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 
 BY_SYNC = "`vault-bridge sync` carries it out"

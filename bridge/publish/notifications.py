@@ -17,7 +17,7 @@ import tenacity
 from bridge.config import Configuration
 from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.report.notifications.problems import facts_of
 from bridge.report.notifications.routing import KNOWS_NOTHING, ReceiverState, messages_of

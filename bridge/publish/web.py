@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import ipaddress
 import socket
 import threading
 import time
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 from bridge.config import Configuration
 from bridge.errors import BridgeError
 from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.runtime.logs import where
 
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from bridge.publish.web_server import WebServer
     from bridge.report.http.answers import Answer, Page
     from bridge.report.metrics.exporter import Metrics
+
 
 RETRY = 5.0
 """Seconds before it tries again to listen, if the port is taken or a file cannot be used."""
@@ -159,9 +162,9 @@ class _Listening:
 
     def _listen(self) -> None:
         """Listen until it is over. Raises ``OSError`` and ``BridgeError`` where that cannot be."""
-        from bridge.publish.host_names import is_our_name  # noqa: PLC0415
         from bridge.publish.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC  # noqa: PLC0415
+        from bridge.publish.web import is_our_name  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
         from bridge.report.http.answers import Answer  # noqa: PLC0415
 
@@ -229,3 +232,41 @@ def _resolved(host: str, port: int) -> tuple[socket.AddressFamily, tuple[str, in
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
     family, _, _, _, place = found[0]
     return family, (str(place[0]), int(place[1]))
+
+
+# Decides which ``Host`` names a request may have if the server needs no token.
+# A page of another site can make its own name point to this machine, and then read this server
+# through the browser of a visitor (DNS rebinding). The browser then sends that site's name in
+# ``Host``.
+
+
+_EVERYWHERE = frozenset(("0.0.0.0", "::"))  # noqa: S104 - compared, and not listened on
+
+
+def is_our_name(host: str, listens_on: str) -> bool:
+    """Return whether a request may use this name for the server.
+
+    1. Any address is accepted, since no site has one as its name, and so is ``localhost``.
+    2. So is the name that the configuration listens on.
+    3. If it listens on all networks, any name is accepted: whoever can reach it does not need a
+       browser to read it.
+
+    Args:
+        host: The header of that name, with the port; empty if there is none.
+        listens_on: The host of ``http.listen``.
+    """
+    try:
+        name = (urlsplit(f"//{host}").hostname or "").rstrip(".")
+    except ValueError:
+        return False
+    if not host or listens_on in _EVERYWHERE or name == listens_on.lower().rstrip("."):
+        return True
+    return name == "localhost" or name.endswith(".localhost") or _is_address(name)
+
+
+def _is_address(name: str) -> bool:
+    try:
+        ipaddress.ip_address(name)
+    except ValueError:
+        return False
+    return True

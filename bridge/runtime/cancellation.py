@@ -25,7 +25,7 @@ from typing import TypeVar
 
 from bridge.errors import Cancelled
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.mailbox import Mailbox
+from bridge.runtime.wakeup import Mailbox
 
 GRACE = 5.0
 """Seconds that a write in flight has after a stop. Docker kills a process 10 s after its SIGTERM,

@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from typing import Any
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.precheck import Engine, Precheck, Tls
+from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
 from bridge.servers.tls import client_context
 

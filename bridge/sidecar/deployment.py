@@ -14,7 +14,7 @@ from bridge.config.include import read_whole
 from bridge.config.one_file import one_file, written
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, Problem
-from bridge.model.stored.parts import SECRET, is_part
+from bridge.model.stored.docker_secret import SECRET, is_part
 from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.report.policy.engine import haproxy
 from bridge.report.setup.first_config import MOUNTED

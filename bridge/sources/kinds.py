@@ -5,8 +5,7 @@ from __future__ import annotations
 from bridge.model.versions.source import Source
 from bridge.sources.database.kind import Database
 from bridge.sources.kind import AnyKind
-from bridge.sources.kv.kind import Kv
-from bridge.sources.kv.tree import KvTree
+from bridge.sources.kv.kind import Kv, KvTree
 from bridge.sources.leased.kind import AnyEngine
 from bridge.sources.pki.kind import Pki
 from bridge.sources.static.kind import Static

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
 from tests.backends.scene import SECRET, Scene, Source, login_in, password_in
 from tests.docs.pages import bash, instead, script_of, sections, tools

@@ -8,7 +8,7 @@ import pytest
 from psycopg.sql import SQL, Identifier, Literal
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
 from tests.support.database import Database
 from tests.support.lab import Lab

@@ -24,7 +24,7 @@ from bridge.model.configuration.settings import (
     Trigger,
     VaultSettings,
 )
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, labels_of

@@ -15,8 +15,7 @@ from bridge.errors import SwarmUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Verification, Verified
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.renewals import is_written
+from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_YET

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import Page, expect
 
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from tests.page.conftest import OpenTab
 from tests.support import page_scenes
 from tests.support.browser import violations

@@ -15,7 +15,7 @@ from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import Vitals

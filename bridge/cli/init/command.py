@@ -246,7 +246,7 @@ def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict
 
     folder = Path(options.config).absolute().parent
     if given.existing:
-        from bridge.cli.init.existing import answers_of, refuse_answers
+        from bridge.cli.init.questions import answers_of, refuse_answers
 
         refuse_answers(options.config)
         configuration = options.load()
@@ -348,8 +348,8 @@ def _granting(
     configuration: Configuration, answers: Answers, given: Given, token: str
 ) -> Iterator[Grant]:
     """Yield what to write to Vault, and where the credential goes."""
-    from bridge.cli.init.existing import credential_files
     from bridge.cli.init.grant import DockerSecrets, Files, open_grant
+    from bridge.cli.init.questions import credential_files
     from bridge.keys.values import docker_host
     from bridge.model.configuration.settings import DockerSettings
     from bridge.report.setup.stack import PREFIX, docker_secrets

@@ -22,7 +22,7 @@ from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.report.policy.vault_writes import VaultWrite
+    from bridge.report.policy.hcl import VaultWrite
     from bridge.servers.swarm import Swarm
     from bridge.servers.vault.admin import Admin
 

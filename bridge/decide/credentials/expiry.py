@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.due import standby_of
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.credentials.standby import standby_of
 from bridge.decide.decision import NOTHING, Decision, total
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import RollService

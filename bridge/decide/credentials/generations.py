@@ -18,7 +18,7 @@ from bridge.decide.credentials.replacing import with_company, with_mint
 from bridge.decide.credentials.stage import Generation, Stage, forced_from, generation_of
 from bridge.decide.credentials.usable import with_generations, with_kv_leases
 from bridge.decide.decision import Decision, total
-from bridge.decide.versions.confirmation import MANY
+from bridge.decide.versions.choose import MANY
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import (

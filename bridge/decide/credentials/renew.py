@@ -11,7 +11,6 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due
-from bridge.decide.credentials.need import Need, tending
 from bridge.decide.credentials.revoke import (
     absent_users,
     clear_up,
@@ -22,7 +21,7 @@ from bridge.decide.credentials.revoke import (
     revokes,
     rules_of,
 )
-from bridge.decide.credentials.stage import Generation, Stage, renew_lease
+from bridge.decide.credentials.stage import Generation, Need, Stage, renew_lease, tending
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Tend, TendGeneration

@@ -15,10 +15,9 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.due import Due, asks_again, due_of
+from bridge.decide.credentials.due import Due, asks_again, due_of, standby_of
 from bridge.decide.credentials.issue import VANISHED_WITHIN, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from, has_expired
-from bridge.decide.credentials.standby import standby_of
 from bridge.decide.credentials.usable import (
     failed,
     failed_for,
@@ -28,7 +27,7 @@ from bridge.decide.credentials.usable import (
     usable_of,
 )
 from bridge.decide.versions.failing import is_stuck
-from bridge.decide.versions.needed import needed_by
+from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import MintGeneration

@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.need import Need, tending
-from bridge.decide.credentials.stage import Generation, Stage
+from bridge.decide.credentials.stage import Generation, Need, Stage, tending
 from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.target import Target

@@ -20,7 +20,7 @@ from bridge.decide.versions.content_change import how_it_comes
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.parts import SECRET
+from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import Raw, Swap, moved

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.backoffs import backoff_of, trying_again
-from bridge.decide.context import Context
+from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.rollout.records import write_ahead
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.waves import waves_for

@@ -14,8 +14,8 @@ from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
 from bridge.decide.rollout.waves import hold_later_waves
+from bridge.decide.versions.choose import unread_service
 from bridge.decide.versions.target import Target, missing_service
-from bridge.decide.versions.unreadable import unread_service
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus

@@ -40,7 +40,7 @@ from typing import NamedTuple
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.parts import StoredFile
+from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.service import Reference, Service, is_in_the_way
 from bridge.model.swarm.spec import FileEdit, Swap, moved
 from bridge.model.swarm.view import SwarmView, grouped

@@ -11,16 +11,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from bridge.decide.backoffs import backoff_of, trying_again
-from bridge.decide.context import Context
+from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.versions.confirmation import many_missing, with_second_look
 from bridge.decide.versions.prune import stray_removals
 from bridge.decide.versions.target import Target, find_target
-from bridge.decide.versions.unreadable import not_understood, with_unread
 from bridge.model.cycle.actions import Chain, CreateSecret, NoteState
 from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.memory import Memory, SecondLook
 from bridge.model.reasons import Reason
+from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.vault.view import VaultView
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -108,3 +108,106 @@ def _creations(targets: Iterable[Target], known: Context) -> tuple[Chain, ...]:
     if not (first and creates):
         return one_by_one(*creates)
     return ((NoteState("", {}, {}, Reason.NEW_VERSION, "it is new"), *creates),)
+
+
+# Is it really gone in Vault?
+# A restore in progress, or a standby that lags, shows for a moment what is not so. What was
+# mirrored before and seems to be gone is looked at twice before anybody is told.
+
+
+_DOUBTFUL = frozenset(
+    (
+        Reason.PATH_MISSING,
+        Reason.MOUNT_MISSING,
+        Reason.NAMESPACE_MISSING,
+        Reason.VERSION_WENT_BACK,
+        Reason.ROLE_MISSING,
+    )
+)
+
+
+_GONE = _DOUBTFUL | {Reason.PERMISSION_DENIED}
+
+MANY = 3
+"""From so many secrets on, and half of all, Vault as a whole has lost them, and not one path."""
+
+
+def many_missing(targets: Iterable[Target]) -> Hold | None:
+    """Return a hold where much of what was mirrored is gone at once: a restore, a policy."""
+    there = [target for target in targets if target.mirrors]
+    gone = [target for target in there if target.hold and target.hold.reason in _GONE]
+    if len(gone) < MANY or len(gone) * 2 < len(there):
+        return None
+    message = (
+        f"{len(gone)} of {len(there)} secrets that were mirrored are gone in Vault or forbidden"
+        " at once: was it restored, or did the policy change? Nothing is removed while that is so"
+    )
+    return Hold(secret="", reason=Reason.MANY_MISSING, message=message)
+
+
+def second_look_of(target: Target, memory: Memory, vault: VaultView) -> SecondLook | None:
+    """Return what seems gone in Vault though it was mirrored: a restore, or a standby that lags."""
+    if target.hold is None or target.hold.reason not in _DOUBTFUL or not target.mirrors:
+        return None
+    known = memory.second_looks.get(target.secret.name)
+    same = known and known.reason == target.hold.reason
+    return known if same else SecondLook(target.hold.reason, vault.asked_at(target.secret.source))
+
+
+def with_second_look(target: Target, memory: Memory, vault: VaultView) -> Target:
+    """Return the target; what seems gone in Vault is looked at again before it is reported."""
+    doubt = second_look_of(target, memory, vault)
+    if doubt is None or target.hold is None or vault.inferred:
+        return target
+    if doubt.as_of < vault.asked_at(target.secret.source):
+        return target
+    message = f"{target.hold.message}; the bridge looks once more to be sure"
+    hold = Hold(secret=target.secret.name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
+    return replace(target, hold=hold)
+
+
+# What is held while the engine lists an object that is not understood?
+# No more than what it may concern (I8). It might use any version, so nothing is removed, no lease
+# is ended and nothing counts as left by all until it is understood, or gone: see
+# ``SwarmView.used_ids``.
+
+
+_SHOWN = 3
+
+
+def not_understood(swarm: SwarmView) -> list[Hold]:
+    """Report the objects that are not understood, as one thing."""
+    if not swarm.unread:
+        return []
+    shown = ", ".join(str(unread) for unread in swarm.unread[:_SHOWN])
+    more = len(swarm.unread) - _SHOWN
+    shown += f" and {more} more" if more > 0 else ""
+    message = f"the engine's answer is not understood: {shown}"
+    if swarm.blind:
+        message += "; nothing is removed and no lease is revoked meanwhile"
+    return [Hold(secret="", reason=Reason.NOT_UNDERSTOOD, message=message)]
+
+
+def with_unread(target: Target, swarm: SwarmView) -> Target:
+    """Hold a secret of which a Docker secret is not understood: it may be the newest version."""
+    name = target.secret.name
+    odd = next((unread for unread in swarm.unread if unread.may_be_of(name)), None)
+    if odd is None:
+        return target
+    return replace(target, create=None, unread=True, hold=_hold(name, odd))
+
+
+def unread_service(name: str, service: str, swarm: SwarmView) -> Hold | None:
+    """Return the hold for a service that is there and not understood; None where there is none."""
+    found = (odd for odd in swarm.unread if odd.kind == "service" and odd.name == service)
+    odd = next(found, None)
+    return _hold(name, odd, service) if odd else None
+
+
+def _hold(name: str, odd: Unread, service: str = "") -> Hold:
+    return Hold(
+        secret=name,
+        reason=Reason.NOT_UNDERSTOOD,
+        message=f"the engine's answer on {odd} is unclear",
+        service=service,
+    )

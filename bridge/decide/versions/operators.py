@@ -12,10 +12,8 @@ from dataclasses import dataclass, replace
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.adoption import adoption, released
+from bridge.decide.versions.commands import chosen, left_by_hand, lifted
 from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.drift import left_by_hand
-from bridge.decide.versions.former import chosen
-from bridge.decide.versions.lifted import lifted
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold

@@ -17,9 +17,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.docker_secret import DockerSecret, is_part, part_names
 from bridge.model.stored.marks import FAILURES
-from bridge.model.stored.parts import is_part, part_names
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.verdicts import Verdict

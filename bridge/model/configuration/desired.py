@@ -8,8 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
-from bridge.model.configuration.precheck import Precheck
-from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
 from bridge.model.versions.names import name_of_file
 from bridge.model.versions.source import Prefix, Source

@@ -18,10 +18,9 @@ import jinja2.meta
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
-from bridge.model.content.agent_template import agent_advice
 from bridge.model.content.costs import OverBudget
 from bridge.model.content.fields import from_base64
-from bridge.model.content.misread import FIELDS, misread, reaching, unreached
+from bridge.model.content.misread import FIELDS, agent_advice, misread, reaching, unreached
 from bridge.model.content.sandbox import Sandbox, render
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import respelt

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from bridge.model.configuration.desired import Content
-from bridge.model.configuration.precheck import Precheck
+from bridge.model.configuration.probe import Precheck
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import By, RollRecord
-from bridge.model.stored.parts import StoredFile
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap

@@ -1,4 +1,4 @@
-"""The plan of one cycle: actions in chains, what is held and why, the state of each secret."""
+"""The plan of one cycle, the part of it that keeps credentials alive, and the cycle's report."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from bridge.model.configuration.probe import Verification
-from bridge.model.cycle.actions import Chain
+from bridge.model.cycle.actions import Action, Chain, Tend, TendGeneration
 from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.cycle.world import World
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.vault.view import Seen
 
@@ -49,3 +52,61 @@ class Plan:
     def finished(self) -> bool:
         """Whether nothing is left to do or to wait for, besides holds that need an operator."""
         return not self.chains and not self.rolling and not any(h.waits for h in self.holds)
+
+
+_KEPT = frozenset((Tend.RENEW_LEASE, Tend.RENEW_CUSTODY))
+"""What keeps a credential alive, whatever the swarm is like."""
+
+
+def is_renewal(action: Action) -> bool:
+    """Return whether an action renews, which nothing in the swarm makes wrong."""
+    return isinstance(action, TendGeneration) and action.step in _KEPT
+
+
+def renews(chain: Chain) -> bool:
+    """Return whether a chain has nothing but renewals."""
+    return all(map(is_renewal, chain))
+
+
+def keeps_alive(chain: Chain) -> bool:
+    """Return whether a chain only renews, or lets a stored generation be renewed from now on."""
+    steps = (action.step if isinstance(action, TendGeneration) else None for action in chain)
+    return all(step in _KEPT or step == Tend.MAKE_PERMANENT for step in steps)
+
+
+def is_written(plan: Plan) -> bool:
+    """Return whether a plan has more than renewals."""
+    return not all(map(renews, plan.chains))
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class CycleReport:
+    """One cycle of a running bridge, as it ended.
+
+    Attributes:
+        at: When it ended, seconds since the epoch.
+        took: How many seconds it took.
+        leader: Host of the bridge that leads, where it is another one; then this one only watches.
+        trouble: Why the cycle failed, in words without a value; empty where it did not.
+        world: What it saw; None where it did not look, or failed.
+        plan: What it decided; None where there is no world.
+        outcomes: What it did, in order.
+        holder: Who leads by the leader's lease, this bridge too; None where that is not known.
+        credential_ends: When our own credential for Vault ends, seconds since the epoch; None
+            where Vault does not tell, or nobody wants to know.
+    """
+
+    at: float
+    took: float
+    leader: str = ""
+    trouble: str = ""
+    world: World | None = None
+    plan: Plan | None = None
+    outcomes: tuple[Outcome, ...] = ()
+    holder: Holder | None = None
+    credential_ends: float | None = None
+
+    @property
+    def leads(self) -> bool:
+        """Whether this bridge led in the cycle, as far as that is known."""
+        return self.plan is not None and not self.leader

@@ -4,9 +4,22 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bridge.model.reporting.health import Health
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import Unreadable
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    """How a bridge is.
+
+    Attributes:
+        healthy: False only where it is stuck, unfit or gone, so that a restart helps.
+        message: The reason, in one line without a value.
+    """
+
+    healthy: bool
+    message: str
+
 
 STUCK = 180.0
 """Seconds without any sign of life, beyond the pause that was meant, after which a bridge is stuck.

@@ -8,12 +8,12 @@ with the reason, until another wish takes its place.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import Any
 
-from bridge.model.versions.adopted import Adopted
-from bridge.model.versions.labels import ASKED, PREFIX, read_by_name
+from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
 from bridge.model.versions.source import BY_HAND, Identity
 
 PAUSE = f"{PREFIX}pause"
@@ -307,3 +307,79 @@ class Until(StrEnum):
 
     ROLLED = "rolled"  # services have come to rest
     ENDED = "ended"  # former credentials are over as well
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A version of ``lease.rotate_on`` that asked for a credential.
+
+    Attributes:
+        path: The path, as people read it.
+        version: Number of the version.
+        created: Vault's ``created_time`` of it.
+        by: Who wrote it, as ``KvVersion.created_by``; empty where Vault does not tell.
+    """
+
+    path: str
+    version: int
+    created: str
+    by: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def label(self) -> dict[str, str]:
+        """The label of the Docker secret that is made for it."""
+        raw = {"path": self.path, "version": self.version, "created": self.created}
+        by = {"by": dict(self.by)} if self.by else {}
+        return {REQUESTED: json.dumps({**raw, **by}, ensure_ascii=False)}
+
+    @classmethod
+    def read(cls, text: str) -> Request | None:
+        """Return the request in a label's value; None where there is none, or it is damaged."""
+        try:
+            raw = json.loads(text)
+            by = tuple((str(key), str(value)) for key, value in raw.get("by", {}).items())
+            return cls(str(raw["path"]), int(raw["version"]), str(raw["created"]), by)
+        except (ValueError, KeyError, TypeError, AttributeError):
+            return None
+
+
+# Hand-made Docker secrets that are taken over, each with the version of Vault that it equals.
+# A Docker secret never changes, and neither does a version: that they were once found equal holds
+# for ever. So one process may compare, and another may act on it much later.
+
+
+@dataclass(frozen=True, slots=True)
+class Adopted:
+    """A hand-made Docker secret, and what it equals.
+
+    Attributes:
+        secret_id: Id of the Docker secret.
+        version, created: Number of the version, and Vault's ``created_time`` of it; ``BY_HAND`` and
+            empty where Vault has no version with this content, or another one was adopted as that.
+        same: Id of another one with the same bytes, which was adopted as a version of Vault; empty
+            where there is none.
+    """
+
+    secret_id: str
+    version: int = BY_HAND
+    created: str = ""
+    same: str = ""
+
+    def is_of(self, identity: Identity) -> bool:
+        """Return whether it equals this version."""
+        return (self.version, self.created) == (identity.version, identity.created)
+
+    def write(self) -> list[str | int]:
+        """Return it as JSON has it."""
+        same = [self.same] if self.same else []
+        return [self.secret_id, self.version, self.created, *same]
+
+    @classmethod
+    def read(cls, raw: Sequence[Any]) -> Adopted:
+        """Return what ``write`` wrote.
+
+        Raises:
+            ValueError, TypeError: It is damaged.
+        """
+        secret_id, version, created, *same = raw
+        return cls(str(secret_id), int(version), str(created), *map(str, same))

@@ -13,12 +13,10 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakValueDictionary
 
-from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
-from bridge.model.stored.parts import StoredFile, read_parts
-from bridge.model.stored.requests import OperatorRequest
-from bridge.model.stored.rotation_request import Request
+from bridge.model.stored.requests import OperatorRequest, Request
 from bridge.model.text.times import instant, moment
 from bridge.model.versions.labels import (
     ADOPTED,
@@ -40,7 +38,7 @@ from bridge.model.versions.labels import (
     origin_of,
     read_by_name,
 )
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import Identity, Source
 
 

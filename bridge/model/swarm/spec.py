@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.model.configuration.desired import FileFields
+from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import OF
-from bridge.model.stored.parts import StoredFile
 from bridge.model.swarm.service import short_target
 
 Raw = Mapping[str, Any]

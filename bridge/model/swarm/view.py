@@ -11,14 +11,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TypeVar
 
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.parts import is_part
+from bridge.model.stored.docker_secret import DockerSecret, is_part
 from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.service import Service, Task
 from bridge.model.versions.labels import INSTANCE, PREFIX
+from bridge.model.versions.names import names_by_hand
 from bridge.model.versions.source import Identity, Source
 
 _K = TypeVar("_K")
@@ -378,3 +379,16 @@ def grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
     for key, value in pairs:
         found[key].append(value)
     return {key: tuple(values) for key, values in found.items()}
+
+
+def hand_made_in_use(
+    secrets: Iterable[DesiredSecret], swarm: SwarmView
+) -> Mapping[str, tuple[DockerSecret, ...]]:
+    """Return them by the secret's name. A rotation replaces them only in listed services."""
+    owners = {name: each.name for each in secrets for name in each.known_as}
+    return grouped(
+        (owner, found)
+        for found in swarm.secrets
+        if found.id in swarm.used_ids and not swarm.is_a_bridges(found.id)
+        for owner in {owners[name] for name in names_by_hand(found.name) if name in owners}
+    )

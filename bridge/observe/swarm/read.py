@@ -14,8 +14,7 @@ from typing import Any, TypeVar
 
 from bridge.errors import NOT_UNDERSTOOD, NotFound, SwarmUnreachable
 from bridge.model.stored.audit_head import AUDIT, AuditHead
-from bridge.model.stored.docker_secret import DockerSecret, shared
-from bridge.model.stored.parts import SECRET
+from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
 from bridge.model.stored.requests import (
     RESUMED,
     read_approvals,
@@ -24,9 +23,9 @@ from bridge.model.stored.requests import (
     read_wishes,
 )
 from bridge.model.stored.verdicts import Refusal, Verdict
+from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import fingerprint, frame_of, setup_of, surroundings_of
 from bridge.model.swarm.service import STACK, Kind, Reference, Service, Task, UpdateState
-from bridge.model.swarm.service_labels import asks_of
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import (

@@ -21,9 +21,9 @@ from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
-from bridge.observe.vault import throttle, trigger
+from bridge.observe.vault import trigger
 from bridge.observe.vault.cache import Seen, VaultAnswers, is_away
-from bridge.observe.vault.pace import Load, RecentChanges, pace_of
+from bridge.observe.vault.pace import PAUSE, Load, RecentChanges, Throttle, pace_of
 from bridge.observe.vault.read import is_up_after, look_at
 from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
 from bridge.runtime.clock import Clock
@@ -84,7 +84,7 @@ class VaultWatcher:
         self._threads = settings.vault.max_connections
         self._settings, self._max_rps = settings, settings.vault.max_rps
         self._lookups, self._lookups_asked = 0, False
-        self._recent, self._throttle = RecentChanges(), throttle.Throttle()
+        self._recent, self._throttle = RecentChanges(), Throttle()
         self._failing: set[Source] = set()
         self._named: set[Source] = set()
         self._triggered, self._has_changed = "", False
@@ -352,7 +352,7 @@ class VaultWatcher:
     def _heed_quota(self, now: float) -> None:
         """Slow down if any request of this bridge was answered with 429."""
         if self._throttle.refused(self._rate_limited(), now):
-            self._schedule.rest(now + throttle.PAUSE)
+            self._schedule.rest(now + PAUSE)
             message = f"each path is read every {self.period:.0f}s for now"
             self._log.warning(Event.VAULT_THROTTLED, message=message)
 

@@ -10,7 +10,7 @@ from typing import Any
 from bridge.config import Configuration
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.leadership import TTL
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock

@@ -12,7 +12,7 @@ from typing import Any
 from bridge import encode
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import Vitals
 
 

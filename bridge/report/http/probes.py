@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.report.http.answers import Answer, Known

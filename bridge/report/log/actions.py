@@ -24,7 +24,7 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))

@@ -36,12 +36,12 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.leadership import TTL
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import INSTANCE, REMADE
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.report.http.answers import Answer, Known
 from bridge.report.http.probes import readyz
 from bridge.report.metrics import definitions as names

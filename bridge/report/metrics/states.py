@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from prometheus_client.core import GaugeMetricFamily
 
 from bridge.model.cycle.conditions import Condition
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import NOT_CONFIGURED, State
 from bridge.model.reporting.vitals import words_of_vault
 from bridge.model.swarm.view import SwarmView

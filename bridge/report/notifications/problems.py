@@ -9,8 +9,7 @@ from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.actions import Annotate, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event

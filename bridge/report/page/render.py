@@ -14,8 +14,7 @@ from markupsafe import Markup, escape
 
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import Answer, Known
-from bridge.report.page import page_of
-from bridge.report.page.query import read_query
+from bridge.report.page import page_of, read_query
 from bridge.report.page.times import ago, count, exact, short, span, until
 from bridge.report.page.view import PageView
 

@@ -6,8 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault

@@ -1,12 +1,15 @@
-"""Lays rules out as the text of a policy, in several parts if Vault would refuse its size."""
+"""Lays out what is written to Vault once: policies, in parts if need be, and other writes."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
 
 from bridge import encode
 from bridge.errors import BridgeError, Exit
+from bridge.keys.durations import duration
 from bridge.model.vault.policy_rule import Rule
 
 MAX_POLICY_BYTES = 1024 * 1024 - 4096
@@ -51,3 +54,40 @@ def _lines(rules: tuple[Rule, ...]) -> Iterator[str]:
             hint = "use another name in Vault, or `trees` if you mean all paths of a folder"
             raise NoPolicy(rule.problem, hint=hint)
         yield f"{stanza:<{width}}  {encode.comment(rule.why)}"
+
+
+@dataclass(frozen=True, slots=True)
+class VaultWrite:
+    """One write, as ``vault write`` accepts it. All values are text, which Vault parses.
+
+    Attributes:
+        path: The API path.
+    """
+
+    path: str
+    fields: tuple[tuple[str, str], ...]
+
+    @classmethod
+    def of(cls, path: str, **fields: str) -> VaultWrite:
+        """Return a write of these fields, in their order."""
+        return cls(path, tuple(fields.items()))
+
+    @property
+    def command(self) -> str:
+        """Return it as a command."""
+        return encode.shell("vault", "write", self.path, *(f"{k}={v}" for k, v in self.fields))
+
+    def differing(self, found: Mapping[str, Any]) -> tuple[str, ...]:
+        """Return the fields that have another value in Vault."""
+        return tuple(key for key, value in self.fields if not _is(value, found.get(key)))
+
+
+def _is(wanted: str, found: object) -> bool:
+    """Return whether Vault has the written value; it may store a list, number or boolean."""
+    if isinstance(found, bool):
+        return wanted == str(found).lower()
+    if isinstance(found, list):
+        return sorted(wanted.split(",")) == sorted(map(str, found))
+    if isinstance(found, int):
+        return duration(wanted) == found
+    return wanted == found

@@ -20,8 +20,7 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
-from bridge.report.policy.hcl import policy_text, split
-from bridge.report.policy.vault_writes import VaultWrite
+from bridge.report.policy.hcl import VaultWrite, policy_text, split
 from bridge.report.vault_status.rules import bridge_rules, reader_rules
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import units_of

@@ -11,8 +11,7 @@ from rich.text import Text
 
 from bridge import encode
 from bridge.model.reporting.findings import Finding, Level, lacks_rights
-from bridge.report.terminal.colours import FAILED, HELD
-from bridge.report.terminal.rows import counted, wrapped
+from bridge.report.terminal.rows import FAILED, HELD, counted, wrapped
 
 _STYLES = {Level.OK: "", Level.NOTE: "", Level.WARNING: HELD, Level.ERROR: FAILED}
 

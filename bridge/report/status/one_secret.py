@@ -16,8 +16,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import largest_unit, moment
 from bridge.report.status.marks import marks_of
 from bridge.report.status.table import age, lease_words, tasks_of, words_of
-from bridge.report.terminal.colours import OF_STATE
-from bridge.report.terminal.rows import print_table, print_words
+from bridge.report.terminal.rows import OF_STATE, print_table, print_words
 
 
 def _head(condition: Condition, source: str) -> Text:

@@ -18,8 +18,17 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import grouped
 from bridge.report.remedies import remedy
-from bridge.report.terminal.colours import DONE, FAILED, HELD, ROLLING
-from bridge.report.terminal.rows import Row, counted, few, print_rows, print_words
+from bridge.report.terminal.rows import (
+    DONE,
+    FAILED,
+    HELD,
+    ROLLING,
+    Row,
+    counted,
+    few,
+    print_rows,
+    print_words,
+)
 
 MANY = 20
 """Most rolls that a plan lists one by one; more are counted by secret and stack."""

@@ -18,8 +18,7 @@ from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
 from bridge.report.remedies import remedies_of
-from bridge.report.terminal.colours import HELD, OF_STATE
-from bridge.report.terminal.rows import few, print_table, print_words
+from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
 
 
 def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:

@@ -8,9 +8,8 @@ from collections.abc import Iterator
 from rich.cells import cell_len
 from rich.text import Text
 
-from bridge.report.terminal.colours import DONE, FAILED, ROLLING
 from bridge.report.terminal.progress import LiveProgress, Roll
-from bridge.report.terminal.rows import counted, few
+from bridge.report.terminal.rows import DONE, FAILED, ROLLING, counted, few
 
 _NARROWEST, _WIDEST = 8, 40
 """Smallest and largest width of the services' names."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 
 from bridge.decide.services.progress import progress_of
 from bridge.model.cycle.conditions import Condition, ServiceCondition
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import VersionHistory

@@ -17,6 +17,21 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from bridge import encode
+from bridge.model.reasons import State
+
+# Colours that can be read on dark and on light backgrounds.
+# Yellow, cyan and green text is hard to read on white. So these colours are a background, below
+# black text. Red is readable on both, so red text is shown reversed, which keeps its contrast.
+
+
+DONE = "#000000 on green"
+ROLLING = "#000000 on cyan"
+HELD = "#000000 on yellow"
+FAILED = "bold reverse red"
+
+OF_STATE = {State.SYNCED: "", State.ROLLING: ROLLING, State.HELD: HELD, State.DEGRADED: FAILED}
+"""What is well has no colour, so that the rest stands out."""
+
 
 _WIDEST = 40
 """Largest width of the column with names."""

@@ -16,7 +16,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.hand_made import hand_made_in_use
+from bridge.model.swarm.view import hand_made_in_use
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import Source

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from bridge.model.cycle.actions import Action, MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.cycle.memory import Outcome
-from bridge.model.cycle.renewals import is_renewal
+from bridge.model.cycle.plan import is_renewal
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault

@@ -13,11 +13,10 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.folders import Folders
+from bridge.servers.vault.folders import Folders, Lists
 from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 from bridge.servers.vault.kv import Kv
 from bridge.servers.vault.leases import Leases
-from bridge.servers.vault.lists import Lists
 from bridge.servers.vault.login import Login, login_place
 from bridge.servers.vault.session import Session, data_of, refusal
 from bridge.servers.vault.static import Statics

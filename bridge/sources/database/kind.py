@@ -1,11 +1,13 @@
-"""The kind ``database``: how a dynamic role is configured, and how its credentials are created."""
+"""The kind ``database``: how a dynamic role is configured and checked, and issues credentials."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from bridge.decide.credentials.renew import RENEW_AT
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
@@ -14,12 +16,17 @@ from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
-from bridge.sources.database.checks import check_revocation, check_role
+from bridge.sources.checks import (
+    OUTAGE,
+    TERMINATE,
+    check_whole_login,
+    closes_connections,
+    span,
+    sql_of,
+)
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import keys_of
 from bridge.sources.leasing import LeasingKind
-from bridge.sources.lives import span
-from bridge.sources.logins import check_whole_login
 from bridge.sources.validation import Mistakes, of_credential
 
 if TYPE_CHECKING:
@@ -108,3 +115,91 @@ def _limits(vault: Vault, source: DatabaseRole) -> list[tuple[float, str]]:
         if capped and (longest := roles.mount("auth/token/create").max_ttl):
             limits.append((longest, tuned.format("auth/token")))
     return limits
+
+
+_MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
+_POSTGRESQL = re.compile(
+    r'CREATE\s+(ROLE|USER)\s+"?\{\{[^;]*(PASSWORD\s+\'|\sLOGIN\s*;)', re.IGNORECASE
+)
+_ENDS_USER = re.compile(r"\b(DROP\s+USER|ACCOUNT\s+LOCK|CALL|EXECUTE)\b", re.IGNORECASE)
+_ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
+"""Allows commands in Redis or Valkey, which close the connections of a user that is deleted."""
+
+
+def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
+    """Report a role whose revocation leaves the user, or leaves its connections open.
+
+    The bridge may not read which plugin a role uses, so the creation statements tell the database.
+    """
+    creation = sql_of(role.get("creation_statements"))
+    revocation = sql_of(role.get("revocation_statements")).strip()
+    # Statements replace Vault's own, and MySQL's users have no expiry to fall back on.
+    if _MYSQL.search(creation) and revocation and not _ENDS_USER.search(revocation):
+        message = (
+            f"revoking a lease of {source} does not drop its user, which may still log in: begin"
+            " the role's `revocation_statements` with `DROP USER`"
+        )
+        yield Finding(Level.WARNING, where, message)
+    if closes_connections(role.get("revocation_statements")):
+        return
+    if "{{" not in creation and _ACL_RULE.search(creation):
+        return
+    if _MYSQL.search(creation):
+        remedy = (
+            "let the role's `revocation_statements` drop the user and then run"
+            " `KILL USER '{{name}}'` (MariaDB), or a procedure that runs `KILL` for them (MySQL)"
+        )
+    elif _POSTGRESQL.search(creation):
+        remedy = f"let the role's `revocation_statements` run `{TERMINATE}` and then drop the user"
+    else:
+        message = f"not checked: whether revoking a lease of {source} closes its open connections"
+        yield Finding(Level.NOTE, where, message)
+        return
+    message = (
+        f"revoking a lease of {source} leaves its connections open, and they may still read and"
+        f" write: {remedy}"
+    )
+    yield Finding(Level.WARNING, where, message)
+
+
+def check_role(
+    source: Source, role: RoleDocument, desired: Desired, cap: str = ""
+) -> Iterator[Finding]:
+    """Report whether a role's leases last long enough for a roll and an outage.
+
+    A lease is renewed when two thirds of it are left, so at least that much is always left. It is
+    not known when a pipeline creates a new one, so there only the whole duration is judged.
+
+    Args:
+        cap: What limits the leases besides the role, as the end of a message.
+    """
+    timeout = desired.rollout.timeout
+    for secret in desired.secrets:
+        lease = secret.content.lease
+        pipeline = lease is not None and lease.role == source
+        if secret.source != source and not pipeline:
+            continue
+        where = f"secrets.{secret.name}{'.kv.lease' if pipeline else ''}"
+        least = (timeout + OUTAGE) / RENEW_AT
+        left = secret.lease.rotate_before * role.max_ttl
+        if role.default_ttl < least:
+            message = (
+                f"leases of {source} live {span(role.default_ttl)}, and two thirds must outlast"
+                f" a roll (rollout.timeout, {span(timeout)}) and an outage ({span(OUTAGE)}): set"
+                f" the role's `default_ttl` to {span(least)} or more"
+            )
+            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
+        elif left < 2 * timeout and not pipeline:
+            message = (
+                f"a new generation is made when {span(left)} of {span(role.max_ttl)} are left"
+                f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
+                " the role's `max_ttl` higher, or `rotate_before`"
+            )
+            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
+        else:
+            message = (
+                f"{source} gives {span(role.default_ttl)} at a time, {span(role.max_ttl)} at most"
+            )
+            if pipeline:
+                message += ": the pipeline must write a new version before that"
+            yield Finding(Level.OK, where, message + cap)

@@ -16,12 +16,11 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
-from bridge.sources.database.checks import check_role
+from bridge.sources.checks import check_whole_login, span
+from bridge.sources.database.kind import check_role
 from bridge.sources.kind import NewCredential, keys_of
 from bridge.sources.leased.source import LeasedPath, digest_of
 from bridge.sources.leasing import LeasingKind
-from bridge.sources.lives import span
-from bridge.sources.logins import check_whole_login
 from bridge.sources.validation import Mistakes, mapping, of_credential, of_precheck
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from bridge.apply.lease_manager import LeaseManager
 from bridge.errors import AnswerLost, SwarmError, VaultRefused
 from bridge.leader.lease import Lease
 from bridge.model.configuration.desired import Content, Format
-from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration
 from bridge.model.cycle.memory import Result
 from bridge.model.reasons import Reason

@@ -9,9 +9,8 @@ from typing import cast
 import pytest
 
 from bridge.check import check
-from bridge.check.lease_roles import token_role_faults
 from bridge.check.swarm import _must_be_a_manager, check_asked
-from bridge.check.vault import check_vault
+from bridge.check.vault import check_vault, token_role_faults
 from bridge.errors import Exit, SwarmUnreachable
 from bridge.model.configuration.desired import KvLease, Rollout
 from bridge.model.configuration.settings import (
@@ -36,8 +35,8 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.source import Source
 from bridge.report.policy.rules import custody_hcl, pipeline_hcl, token_role_command
 from bridge.servers.vault import Vault
-from bridge.sources.database.checks import check_role
-from bridge.sources.static.checks import check_static
+from bridge.sources.database.kind import check_role
+from bridge.sources.static.kind import check_static
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, ROLE, desired_of, leased, wanted
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bridge.check.room import lack_of_room
+from bridge.check.swarm import lack_of_room
 
 PORT = {"Ports": [{"PublishedPort": 80, "PublishMode": "host"}]}
 INGRESS = {"Ports": [{"PublishedPort": 80, "PublishMode": "ingress"}]}

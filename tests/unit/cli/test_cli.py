@@ -10,8 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from bridge.cli import all_commands, cli
-from bridge.cli.option_values import seconds, version_or_name
-from bridge.cli.shared import DEFAULT_CONFIG, Options
+from bridge.cli.shared import DEFAULT_CONFIG, Options, seconds, version_or_name
 from bridge.errors import BridgeError
 
 NAMED = {"rollback", "retry", "rotate", "resync", "approve", "forget"}

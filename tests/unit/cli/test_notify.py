@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from bridge.check.receivers import check_receivers
+from bridge.check.outputs import check_receivers
 from bridge.cli import cli
 from bridge.errors import Exit
 from bridge.model.configuration.notification import Receiver

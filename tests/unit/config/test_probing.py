@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.model.configuration.precheck import Engine, Precheck, Tls
-from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from tests.unit.config.test_load import BASE, CANARY, Read
 
 

@@ -13,8 +13,8 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
+from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.service_labels import asks_of
 from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     BORN,

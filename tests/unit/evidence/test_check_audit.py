@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from bridge.check.audit import check_audit
+from bridge.check.outputs import check_audit
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import (
     AuditSettings,

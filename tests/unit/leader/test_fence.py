@@ -7,8 +7,7 @@ from typing import cast
 import pytest
 
 from bridge.errors import Cancelled, SwarmUnreachable
-from bridge.leader.fence import Lead
-from bridge.leader.lease import Lease
+from bridge.leader.lease import Lead, Lease
 
 
 class _Lease:

@@ -18,7 +18,7 @@ from bridge.model.configuration.settings import (
     TokenFile,
     VaultSettings,
 )
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.runtime import logs
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

@@ -11,9 +11,8 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Unit
-from bridge.observe.vault.pace import Load, pace_of
+from bridge.observe.vault.pace import HALF_LIFE, Load, Throttle, pace_of
 from bridge.observe.vault.schedule import VaultSchedule
-from bridge.observe.vault.throttle import HALF_LIFE, Throttle
 from bridge.observe.vault.trigger import Writes, named
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock

@@ -18,7 +18,7 @@ from bridge.loop.controller import Loop
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
-from bridge.model.reporting.health import Health
+from bridge.model.reporting.vitals import Health
 from bridge.model.stored.leased import Gone
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView

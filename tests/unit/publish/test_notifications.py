@@ -14,7 +14,7 @@ import tenacity
 from bridge.config import Configuration, load
 from bridge.errors import NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.publish.notifications import LONGEST, WAITING, Courier, Notifications
 from bridge.runtime.counters import Counters, Delivery
 from tests.unit.report.notifications.test_routing import FINE, NOWHERE, failed

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from bridge.config import Configuration, load
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.publish import Publishing
 
 CANARY = "canary-of-an-outlet"

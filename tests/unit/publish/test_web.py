@@ -16,12 +16,12 @@ from typing import Any
 
 import pytest
 
-from bridge.check.http_server import check_http
+from bridge.check.outputs import check_http
 from bridge.model.configuration.settings import HttpSettings
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.findings import Level
 from bridge.publish import routes, web, web_server
-from bridge.publish.host_names import is_our_name
+from bridge.publish.web import is_our_name
 from bridge.publish.web_server import PLACES
 from bridge.report.http.answers import Answer, Known
 from tests.support.certificates import Authority

@@ -9,7 +9,7 @@ from queue import Empty
 
 import pytest
 
-from bridge.runtime.mailbox import Mailbox
+from bridge.runtime.wakeup import Mailbox
 
 
 def test_a_wait_that_is_over_before_it_begins_ends() -> None:

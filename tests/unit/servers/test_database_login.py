@@ -11,7 +11,7 @@ import pymysql
 import pytest
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
 
 ASKED = Precheck(engine=Engine.MYSQL, host="db.invalid", port=3306)

@@ -12,8 +12,8 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reporting.findings import Level
 from bridge.model.versions.documents import NEVER_ROTATED
 from bridge.servers.vault.static import Statics
-from bridge.sources.database.checks import check_revocation
-from bridge.sources.static.checks import check_static
+from bridge.sources.database.kind import check_revocation
+from bridge.sources.static.kind import check_static
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, desired_of, leased
 

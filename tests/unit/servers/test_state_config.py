@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from bridge.model.versions.names import state_config_name
-from bridge.servers.state_config import write_state
+from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 

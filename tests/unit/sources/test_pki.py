@@ -16,7 +16,7 @@ from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import moment
 from bridge.sources.pki import requests
-from bridge.sources.pki.x509 import read_issuer
+from bridge.sources.pki.requests import read_issuer
 from tests.unit.decide.credentials.test_certificates import KEEPS, REVOKES
 
 

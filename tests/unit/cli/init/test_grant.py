@@ -12,7 +12,7 @@ from click import UsageError
 from bridge.cli.init.grant import SECRET_ID, DockerSecrets, Files, Grant, Place, token_of
 from bridge.errors import AnswerLost, SwarmUnreachable
 from bridge.model.content.payload import Concealed
-from bridge.report.policy.vault_writes import VaultWrite
+from bridge.report.policy.hcl import VaultWrite
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault.admin import Admin, SecretId
 from tests.support.fakes import Clock, FakeSwarm

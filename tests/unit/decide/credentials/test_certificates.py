@@ -15,8 +15,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, certificate_labels
-from bridge.model.stored.requests import Do, OperatorRequest
-from bridge.model.stored.rotation_request import Request
+from bridge.model.stored.requests import Do, OperatorRequest, Request
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     IssuerDocument,

@@ -11,7 +11,7 @@ from bridge.decide.credentials.generations import generations_by_name, with_leas
 from bridge.decide.remember import remember
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import Desired, Rollout
-from bridge.model.configuration.precheck import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.actions import MintGeneration, RollService, Tend, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan

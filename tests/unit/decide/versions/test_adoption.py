@@ -11,10 +11,9 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.requests import Adopted, Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.versions.adopted import Adopted
 from bridge.model.versions.labels import UNUSED
 from tests.support.builders import (
     actions_of,

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.decide.versions.former import former_of
+from bridge.decide.versions.commands import former_of
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import FAILED, GOOD

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.decide.versions.pending import cancelled, joined
+from bridge.decide.versions.commands import cancelled, joined
 from bridge.model.stored.requests import Do, OperatorRequest
 
 ROLLBACK, RETRY, RESUME, ROTATE, RESYNC, ADOPT = (

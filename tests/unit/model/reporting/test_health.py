@@ -18,8 +18,7 @@ from bridge.health.endpoint import answering, ask, ask_view
 from bridge.health.heartbeat import Heartbeat
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.reporting.health import Health
-from bridge.model.reporting.vitals import STUCK, Vitals, judge
+from bridge.model.reporting.vitals import STUCK, Health, Vitals, judge
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import Document, Unreadable

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.configuration.desired import FileFields, Grant, is_granted
-from bridge.model.swarm.service_labels import asks_of, read_ask
+from bridge.model.swarm.file_fields import asks_of, read_ask
 
 
 def test_labels_name_secrets_and_all_others_are_not_ours() -> None:

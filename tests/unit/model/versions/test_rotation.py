@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.report.log.schema import log_schema
 from bridge.sources.database.source import DatabaseRole

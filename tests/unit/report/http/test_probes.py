@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import STUCK, Vitals

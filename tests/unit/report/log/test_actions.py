@@ -20,7 +20,7 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.versions.labels import GOOD
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.report.log.actions import ActionLog
 from bridge.runtime import logs
 from tests.support.builders import identity, wanted

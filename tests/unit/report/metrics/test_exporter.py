@@ -17,14 +17,14 @@ from bridge.model.configuration.settings import DockerSettings, Settings, TokenF
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService, Tend, TendGeneration
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import Vitals
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.vault.view import NOT_YET
 from bridge.model.versions.labels import ASIDE, GOOD, REMADE, ROLL, labels_of
-from bridge.model.versions.rotation import rotation_of
+from bridge.model.versions.names import rotation_of
 from bridge.report.http.answers import Known
 from bridge.report.metrics import exporter
 from bridge.report.metrics.definitions import METRICS

@@ -12,8 +12,7 @@ from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion

@@ -23,8 +23,7 @@ from bridge.model.vault.view import NOT_YET
 from bridge.model.versions.labels import ENDED, GOOD, LEASE, ROLE, ROLL, UNUSED, labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.report.http.answers import Known
-from bridge.report.page import ALL_DETAILS, page_of
-from bridge.report.page.query import read_query
+from bridge.report.page import ALL_DETAILS, page_of, read_query
 from bridge.report.page.render import headers, render, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import link_to

@@ -7,14 +7,15 @@ from dataclasses import replace
 import pytest
 
 from bridge.config.yaml_file import Source
-from bridge.report.setup.render import current_names, variables
-from bridge.report.setup.stack_file import Stack
-from bridge.report.setup.stack_keys import (
+from bridge.report.setup.render import (
     AmbiguousKey,
     assumed_keys,
+    current_names,
     keys_in_configuration,
     keys_in_files,
+    variables,
 )
+from bridge.report.setup.stack_file import Stack
 from tests.support.builders import desired_of, reference, secret_of, service_of, wanted, world_of
 
 

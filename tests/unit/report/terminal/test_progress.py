@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge.model.cycle.conditions import LeaseCondition
-from bridge.model.cycle.report import CycleReport
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label

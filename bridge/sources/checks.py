@@ -1,16 +1,24 @@
-"""Checks that dynamic and static roles share: can services log in, and are they logged out?"""
+"""Checks that kinds of sources share: rights in Vault, lifetimes, and logins of services."""
 
 from __future__ import annotations
 
 import base64
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from math import ceil
+from typing import TYPE_CHECKING
 
-from bridge.errors import ContentRefused, Exit
+from bridge.errors import ContentRefused, Exit, VaultError, VaultRefused
+from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
 from bridge.model.content.payload import render
-from bridge.model.reporting.findings import Finding, Level
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
+
+if TYPE_CHECKING:
+    from bridge.servers.vault import Vault
+
 
 _COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
 _TERMINATES = re.compile(
@@ -83,3 +91,30 @@ def _omitted(contents: Iterable[Content]) -> str:
         return next((key for key in login if rendered(login | {key: "x"}) == rendered(login)), "")
     except ContentRefused:
         return ""  # reported with the configuration
+
+
+def check_rules(vault: Vault, where: str, rules: tuple[Rule, ...]) -> Iterator[Finding]:
+    """Report each right that the bridge's token needs and does not have."""
+    try:
+        granted = vault.capabilities([rule.path for rule in rules])
+    except VaultRefused:
+        return
+    except VaultError as error:
+        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+        return
+    for rule in rules:
+        if not rule.is_granted_by(granted[rule.path]):
+            message = f"the bridge's token may not {rule.why}"
+            yield Finding(Level.ERROR, where, message + to_grant(rule), Exit.HELD)
+
+
+_MINUTES = 120.0
+"""Seconds from which durations are written in whole minutes."""
+
+OUTAGE = 900.0
+"""Seconds of an outage of Vault or the bridge that a credential must survive."""
+
+
+def span(seconds: float) -> str:
+    """Return a duration as the configuration writes it, rounded up."""
+    return duration_text(float(ceil(seconds / 60) * 60 if seconds > _MINUTES else ceil(seconds)))

@@ -1,0 +1,148 @@
+"""Can the bridge write its evidence, serve HTTP, notify, and write its status? Nothing is sent."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from bridge.errors import Exit, NotDelivered, VaultError, VaultRefused
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.notification import Receiver
+from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
+from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.publish.http_files import BadWebFile, Token, server_context
+from bridge.report.policy.rules import signing_rules
+from bridge.report.vault_status.rules import bridge_rules
+from bridge.servers.receiver import doubts
+from bridge.servers.vault import Vault
+from bridge.servers.vault.documents import mount_of
+
+
+def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
+    """Report whether the audit file can be written, and whether Vault would sign the evidence.
+
+    Nothing is written, and nothing is signed: a signature that is never valid is verified, which
+    shows whether the key exists and can sign.
+    """
+    audit = settings.audit
+    if audit is None:
+        return
+    if audit.file:
+        yield _file(audit.file, holds=audit.hold)
+    rules = signing_rules(settings.vault)
+    if not rules or audit.transit is None:
+        return
+    try:
+        granted = vault.capabilities([rule.path for rule in rules])
+    except VaultError as error:
+        yield Finding(Level.WARNING, "audit.transit", str(error), error.exit_code)
+        return
+    missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
+    for rule in missing:
+        message = f"the bridge's token may not use {rule.path}{to_grant(rule)}"
+        yield Finding(Level.ERROR, "audit.transit", message, Exit.HELD)
+    if missing:
+        return
+    try:
+        vault.transit.is_valid(audit.transit, "", _NEVER_VALID)
+    except VaultError as error:
+        message = str(error)
+        if isinstance(error, VaultRefused):
+            message += "; docs/how-to/what-an-auditor-asks.md shows how to make the key"
+        yield Finding(Level.ERROR, "audit.transit", message, error.exit_code)
+        return
+    yield Finding(Level.OK, "audit.transit", f"Vault can sign with {rules[0].path}")
+
+
+_NEVER_VALID = "vault:v1:MAYCAQECAQE="
+"""In the form of a signature of each type of key: an ASN.1 sequence of 1 and 1."""
+
+
+LITTLE = 1 << 20
+"""Bytes of free space that are few: a record has about one KiB."""
+
+
+def _file(name: str, *, holds: bool) -> Finding:
+    file = Path(name)
+    place = file if file.exists() else file.parent
+    if not place.exists():
+        words = f"the folder {file.parent} is not there: make it, for the bridge's user"
+    elif not os.access(place, os.W_OK):
+        words = f"this account may not write {place}; the bridge's user has to"
+    elif free := _little_space(place):
+        then = "nothing is begun" if holds else "records wait in memory"
+        words = f"{free} on the disk of {place}: free some; once a record does not fit, {then}"
+        return Finding(Level.ERROR, "audit.file", words, Exit.HELD)
+    else:
+        return Finding(Level.OK, "audit.file", f"{place} can be written")
+    return Finding(Level.WARNING, "audit.file", words)
+
+
+def _little_space(place: Path) -> str:
+    """Return in words how little can still be written there; empty where there is enough."""
+    disk = os.statvfs(place)
+    free = disk.f_bavail * disk.f_frsize
+    if free < LITTLE:
+        return f"{free >> 10} KiB are free" if free else "nothing is free"
+    return "no file can be made" if place.is_dir() and disk.f_files and not disk.f_favail else ""
+
+
+def check_http(settings: HttpSettings) -> Iterator[Finding]:
+    """Report whether the bridge can answer over HTTP as it is configured."""
+    try:
+        if settings.cert_file:
+            server_context(settings.cert_file, settings.key_file)
+        if settings.token_file:
+            Token(settings.token_file)
+    except BadWebFile as error:
+        message = f"{error}; until then nothing is answered, and rotations go on"
+        yield Finding(Level.ERROR, "http", message, Exit.HELD)
+        return
+    who = "for this machine alone" if settings.local else "for other machines too"
+    secured = "with TLS" if settings.cert_file else "in clear text"
+    asked = "a token is needed" if settings.token_file else "no token is needed"
+    yield Finding(Level.OK, "http", f"answers {who}, {secured}; {asked}")
+
+
+def check_receivers(receivers: Iterable[Receiver]) -> Iterator[Finding]:
+    """Report on the file, the URL and what is allowed, for each entry of ``notify``."""
+    for place, receiver in enumerate(receivers):
+        where = f"notify[{place}]"
+        try:
+            found = doubts(receiver)
+        except NotDelivered as error:
+            yield Finding(Level.ERROR, where, str(error), Exit.USAGE)
+            continue
+        for doubt in found:
+            yield Finding(Level.WARNING, where, f"{receiver.url_file}: {doubt}")
+        if not found:
+            message = f"the URL in {receiver.url_file} is understood and allowed"
+            yield Finding(Level.OK, where, f"{message}; `vault-bridge notify --test` sends")
+
+
+_KEY = "vault.status"
+
+
+def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
+    """Report missing capabilities, and a mount that is no KV v2 engine."""
+    status, rules = settings.status, bridge_rules(desired, settings)
+    if status is None:
+        return
+    folder = f"{status.mount}/{status.prefix}/{desired.instance}/"
+    try:
+        granted = {p: set(c) for p, c in vault.capabilities([r.path for r in rules]).items()}
+        mounted = mount_of(vault.session, folder)
+    except VaultError as error:
+        yield Finding(Level.WARNING, _KEY, f"not checked: {error.message}")
+        return
+    problems = [
+        f"the bridge's token lacks capabilities on {rule.path}{to_grant(rule)}"
+        for rule in rules
+        if "root" not in granted[rule.path] and not granted[rule.path] >= set(rule.capabilities)
+    ]
+    if not problems and mounted != (status.mount, "kv2"):
+        problems = [f"no KV v2 engine is mounted at {status.mount}/: correct `{_KEY}.mount`"]
+    yield from (Finding(Level.ERROR, _KEY, problem, Exit.HELD) for problem in problems)
+    if not problems:
+        yield Finding(Level.OK, _KEY, f"the bridge may write its status to {folder}")

@@ -1,0 +1,143 @@
+"""What an operator's command refers to: pending commands, marks, versions and services.
+
+The later one wins, and what does not contradict it is carried out too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bridge.model.stored.marks import FAILURES, By
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+
+_LIFTS = {Do.RETRY: FAILURES, Do.RESUME: frozenset({By.OPERATOR})}
+
+
+def by_operator(mirror: SecretVersion) -> frozenset[str]:
+    """Return the ids of the services for which an operator has set a version aside."""
+    return frozenset(mirror.quarantines(By.OPERATOR))
+
+
+def lifted(mirror: SecretVersion, do: Do) -> frozenset[str]:
+    """Return the places of the marks that a command drops; the empty one is for all services.
+
+    1. ``retry`` drops marks of failures, ``resume`` those of operators; other commands none.
+    2. Of a version that failed and was then rolled back for all services, each drops both: it would
+       otherwise take both commands until the version is tried again.
+    """
+    if do not in _LIFTS:
+        return frozenset()
+    if mirror.rolled_back and (do == Do.RESUME or mirror.has_failed):
+        return mirror.quarantined_for  # 2
+    return frozenset(mirror.quarantines(*_LIFTS[do]))  # 1
+
+
+_LIFTING = frozenset({Do.RETRY, Do.RESUME})
+_STAYS = _LIFTING | {Do.ROTATE, Do.RESYNC}
+
+
+def joined(wish: OperatorRequest, pending: OperatorRequest | None) -> OperatorRequest:
+    """Return what to write in place of a pending wish.
+
+    1. ``retry`` and ``resume`` only let versions be used again. So they cancel neither each other
+       nor what makes a new version. They come first, since that may have to wait for Vault.
+    2. A leaked credential is still ended at once where ``rotate`` is repeated without that option.
+    3. Everything else takes the place of what is pending.
+    """
+    earlier = _queue(pending)
+    if wish.do in _LIFTING:  # 1
+        return replace(wish, then=tuple(w for w in earlier if w.do in _STAYS - {wish.do}))
+    if wish.do == Do.ROTATE:  # 2
+        same = [wish, *(w for w in earlier if w.do == Do.ROTATE)]
+        at_once, first = any(w.at_once for w in same), any(w.first for w in same)
+        return replace(wish, at_once=at_once, first=first)
+    return wish  # 3
+
+
+def cancelled(wish: OperatorRequest, pending: OperatorRequest | None) -> tuple[Do, ...]:
+    """Return the pending commands that are not carried out any more because of a later one."""
+    written = joined(wish, pending)
+    kept = {written.do, *(w.do for w in written.then)}
+    return tuple(w.do for w in _queue(pending) if w.do not in kept)
+
+
+def is_rolled_back(own: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
+    """Return whether an operator has set a version aside, or a rollback is to do so."""
+    return any(lifted(m, Do.RESUME) for m in own) or (
+        pending is not None and pending.do == Do.ROLLBACK
+    )
+
+
+def _queue(pending: OperatorRequest | None) -> tuple[OperatorRequest, ...]:
+    if pending is None or pending.refused:
+        return ()
+    return pending.alone, *pending.then
+
+
+def former_of(
+    own: Sequence[SecretVersion], pending: OperatorRequest | None = None
+) -> SecretVersion | None:
+    """Return the version before the one in use; None where there is none that may work.
+
+    1. What is set aside for all services is neither in use nor a way back, unless a pending command
+       is about to let services have it again.
+    2. Nor is one a way back that a service failed on, even if it is set aside for that service
+       alone, or was retried since and has not proved good.
+    3. Best is one that no service has left: an operator may have rolled one back by hand.
+
+    Args:
+        own: The mirrored versions of a secret, the newest first.
+        pending: The command that no bridge has carried out yet.
+    """
+    usable = [mirror for mirror in own if not mirror.withdrawn or _lifts(pending, mirror)]  # 1
+    sound = [mirror for mirror in usable[1:] if not mirror.has_failed]  # 2
+    return next(
+        (mirror for mirror in sound if not mirror.quarantined), next(iter(sound), None)
+    )  # 3
+
+
+def instead_of_former(name: str, own: Sequence[SecretVersion]) -> str:
+    """Return what helps where there is no version to go back to."""
+    another = "write a corrected value to Vault"
+    if any(mirror.identity.source.leased for mirror in own):
+        another = f"`vault-bridge rotate {name}` makes a new credential"
+    failed = next((mirror.identity.version for mirror in own[1:] if mirror.has_failed), None)
+    if failed is not None:
+        another += f"; `--to {failed}` goes back to a version that a service has failed on"
+    return another
+
+
+def _lifts(pending: OperatorRequest | None, mirror: SecretVersion) -> bool:
+    wishes = (pending, *pending.then) if pending else ()
+    return any("" in lifted(mirror, wish.do) for wish in wishes)
+
+
+def chosen(own: Sequence[SecretVersion], wish: OperatorRequest) -> SecretVersion | None:
+    """Return the Docker secret that a wish goes back to; None where there is none (any more).
+
+    Of a version that was recreated it is the latest copy that is not set aside.
+    """
+    found = [mirror for mirror in own if mirror.identity.version == wish.to]
+    if wish.secret:
+        found = [mirror for mirror in found if mirror.docker_name == wish.secret]
+    return min(found, key=lambda mirror: mirror.quarantined, default=None)
+
+
+def left_by_hand(
+    mirrors: Sequence[SecretVersion], swarm: SwarmView
+) -> tuple[tuple[SecretVersion, list[str]], ...]:
+    """Return the versions that services should have, each with the ids of these services.
+
+    Args:
+        mirrors: Versions of one secret, newest first.
+    """
+    found: dict[str, list[str]] = {}
+    for place in sorted({place for mirror in mirrors for place in mirror.about}):
+        newest = next((m for m in mirrors if not m.is_quarantined_for(place)), None)
+        service = swarm.service_by_id.get(place)
+        if newest and service and newest.rolled(place) and newest.id not in service.secret_ids:
+            found.setdefault(newest.id, []).append(place)
+    return tuple((mirror, found[mirror.id]) for mirror in mirrors if mirror.id in found)
