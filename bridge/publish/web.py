@@ -164,7 +164,6 @@ class _Listening:
         """Listen until it is over. Raises ``OSError`` and ``BridgeError`` where that cannot be."""
         from bridge.publish.http_files import Followed, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC  # noqa: PLC0415
-        from bridge.publish.web import is_our_name  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
         from bridge.report.http.answers import Answer  # noqa: PLC0415
 

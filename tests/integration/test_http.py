@@ -96,3 +96,25 @@ def test_the_command_shows_what_the_bridge_cannot_use_as_the_bridge_does(lab: La
     shown = scrapes.json("/status.json")["secrets"]
     eventually(lambda: lab.json("status", code=None)["secrets"] == shown)
     assert bridge.stop() == 0
+
+
+def test_page_and_metrics_show_the_phase_of_each_rollout(lab: Lab) -> None:
+    scrapes = Scrapes()
+    lab.settings(http={"listen": f":{scrapes.port}"})
+    lab.secret("pw", {"api": {"target": "pw"}, "batch": {"target": "pw"}})
+    lab.rotate("pw")
+    lab.sync()
+    lab.service("api", secrets=[(lab.name("pw_v1"), "pw")])
+    lab.service("batch", secrets=[(lab.name("pw_v1"), "pw")], replicas=0)
+    lab.rotate("pw")
+    lab.sync()
+    lab.start()
+    api, batch = lab.name("api"), lab.name("batch")
+
+    def phases() -> set[tuple[str, str]]:
+        series = r'^vault_bridge_rollout_phase{phase="(\w+)",service="(.+)"} 1.0$'
+        return set(re.findall(series, scrapes.get("/metrics")[1], re.MULTILINE))
+
+    eventually(lambda: phases() == {("Idle", api), ("Deferred", batch)})
+    page = scrapes.wait_for("/", 200, "rollout: ")
+    assert re.findall(r"</svg>([\w-]+)</th>.*rollout: (\w+)", page) == [(batch, "Deferred")]

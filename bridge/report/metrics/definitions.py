@@ -130,6 +130,9 @@ SERVICE_STATE = _leader(
     "state",
     "reason",
 )
+ROLLOUT_PHASE = _leader(
+    "rollout_phase", "1 for the phase of each service's rollout.", "service", "phase"
+)
 HOLDS = _leader(
     "holds",
     "Held changes by reason; secret is empty for a hold of all secrets.",

@@ -73,6 +73,7 @@ def states(known: Known, seen: CycleReport, lags: Lags) -> Iterator[GaugeMetricF
             for service in c.services
         ),
     )
+    yield gauge(names.ROLLOUT_PHASE, *(((name, r.phase), 1) for name, r in plan.rollouts.items()))
     held = Counter((hold.secret, str(hold.reason)) for hold in plan.holds)
     yield gauge(names.HOLDS, *held.items())
     yield from _versions(conditions)

@@ -189,6 +189,7 @@ def _service(secret: Condition, condition: ServiceCondition, scene: Scene) -> Se
         tasks=_tasks(secret.name, service, scene) if service else (),
         wanted=service.desired_tasks if service else None,
         remedy="" if well else to_do,
+        phase=condition.phase,
     )
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import State
 from bridge.model.stored.history import Span
 from bridge.report.status.marks import Mark
@@ -84,6 +85,7 @@ class ServiceLine:
     tasks: tuple[TaskCount, ...]
     wanted: int | None
     remedy: str = ""
+    phase: Phase | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
