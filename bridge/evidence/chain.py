@@ -161,7 +161,7 @@ def verify(
 
     1. Each record's hash matches its content. Otherwise it was changed.
     2. Numbers go up by one, from 1 on. Otherwise records are missing or were inserted. Records that
-       a killed bridge left before it wrote the head stand beside the chain, see ``branches``.
+       a killed bridge left before it wrote the head stand beside the chain, see ``parted``.
     3. Each contains the hash of the record before it. Otherwise one of the two was replaced.
     4. The last one is the head in the swarm. Otherwise the end was cut off, or the file is old.
     5. Vault made the signatures. Otherwise somebody rewrote the chain.

@@ -16,19 +16,16 @@ from dataclasses import dataclass
 from bridge.evidence.records import Author, Body, tasks_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import known_moment, moment
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
-
-_ROLLBACKS = frozenset(
-    (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUSED, UpdateState.ROLLBACK_COMPLETED)
-)
 
 _Held = Mapping[str, SecretVersion]
 """The version that a service has of each secret, by the secret's name."""
@@ -228,7 +225,7 @@ def _words(move: _Move, view: SwarmView, *, away: bool) -> str:
         words = f"{name} came with version {to.identity.version}"
     else:
         words = f"{name} went from version {left.identity.version} to {to.identity.version}"
-    if exists and left and move.service.update in _ROLLBACKS:
+    if exists and left and move.service.update in ROLLED_BACK:
         by_hand = move.service.previous is not None
         words += ": `docker service rollback`" if by_hand else ": Swarm rolled it back"
     return f"{words}, while no bridge led" if away else words

@@ -1,6 +1,6 @@
 """What a cycle sees of both servers: the newest view of Vault, and the swarm as it is now.
 
-Vault is watched beside the cycle (``vault_watcher``). Leases are looked up within the cycle, some
+Vault is watched beside the cycle (``VaultWatcher``). Leases are looked up within the cycle, some
 of them in each period, since a renewal follows at once.
 """
 

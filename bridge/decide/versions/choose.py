@@ -1,9 +1,9 @@
 """Which version should each name have?
 
 1. ``target``: what Vault has, and what is mirrored of it.
-2. ``second_look``: one look proves no loss.
+2. ``with_second_look``: one look proves no loss.
 3. ``credentials`` adds which generations of leased credentials may be used, and which are made.
-4. ``not_understood``: what is not understood may be the newest version.
+4. ``with_unread``: what is not understood may be the newest version.
 """
 
 from __future__ import annotations

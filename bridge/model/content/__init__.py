@@ -6,7 +6,7 @@
         |
         |- raw       one field ------- fields.text_of -- decode (base64, base64url)
         |- json      all fields, on one line
-        |- dotenv    all fields, a line each ------------ dotenv.dotenv
+        |- dotenv    all fields, a line each ------------ payload.dotenv
         |- template  jinja2, in a sandbox --------------- template.fill
         v
     payload.render -- trailing_newline -- 1 to 511,999 bytes -- Concealed

@@ -43,7 +43,7 @@ class Row:
 
     Attributes:
         mark: One or two letters before the name.
-        style: Colour of the mark, see ``colours``.
+        style: Colour of the mark, such as ``DONE``.
     """
 
     mark: str
