@@ -67,7 +67,7 @@ def mint(
         role=role,
         rotate=rotate,
         precheck=secret.precheck,
-        untried=bool(found) and not any(_lasts(generation, known) for generation in found),
+        untried=bool(found) and not any(lasts(generation, known) for generation in found),
     )
 
 
@@ -109,7 +109,7 @@ def _asked(
     return {**labels, **request.label} if request else labels
 
 
-def _lasts(generation: Generation, known: Context) -> bool:
+def lasts(generation: Generation, known: Context) -> bool:
     """Return whether services may stay on a generation until the next one can be tried."""
     if not generation.live or failed(generation.mirror):
         return False

@@ -16,7 +16,7 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, asks_again, due_of, standby_of
-from bridge.decide.credentials.issue import VANISHED_WITHIN, mint, recently_vanished
+from bridge.decide.credentials.issue import VANISHED_WITHIN, lasts, mint, recently_vanished
 from bridge.decide.credentials.stage import Generation, Stage, forced_from, has_expired
 from bridge.decide.credentials.usable import (
     failed,
@@ -78,7 +78,7 @@ def _issued(
     create, used = mint(target, found, reason, why, known), usable_of(found)
     if split := _split_pair(create, found, known.swarm):
         return replace(target, hold=split)
-    if create.rotate and reason != Reason.FORCED_BY_EXPIRY and _fails_beside_good(used, known):
+    if create.rotate and used and _rolls_back_first(used, known):
         message = f"a new generation waits for the rollback from {used[0].mirror.docker_name}"
         hold = Hold(secret=create.secret, reason=Reason.RETIRING, message=message, waits=True)
         return replace(target, hold=hold, failing=used[0].mirror)
@@ -93,15 +93,17 @@ def _issued(
     return replace(target, hold=hold)
 
 
-def _fails_beside_good(used: Sequence[Generation], known: Context) -> bool:
-    """Return whether services fail on one role of a pair, and the idle one has a good password.
+def _rolls_back_first(used: Sequence[Generation], known: Context) -> bool:
+    """Return whether services that fail on one role of a pair return to the idle one's password.
 
-    That password must stay (I4). So services go back to it, which frees the other role.
+    A good password then stays (I4), and the other role becomes free. Not if they could not leave
+    it again before it expires: it expires soon, or a job keeps the other role.
     """
-    versions = [generation.mirror for generation in used]
-    if not any(version.good for version in versions[1:]) or versions[0].good:
+    newest, former, swarm = used[0].mirror, used[1:], known.swarm
+    has_job = any(service.reruns for service in swarm.services_by_secret.get(newest.id, ()))
+    if newest.good or has_job or not any(g.mirror.good and lasts(g, known) for g in former):
         return False
-    return is_stuck(versions[0], versions[1:], known.swarm, known.now)
+    return is_stuck(newest, [g.mirror for g in former], swarm, known.now)
 
 
 def _split_pair(

@@ -34,6 +34,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     KvDocument,
@@ -141,16 +142,38 @@ def test_the_good_password_stays_where_a_service_was_deployed_with_a_bad_one() -
     assert mints(planned(seen, configured(rotate_every=DAY))) == []
 
 
-@pytest.mark.parametrize("due", [True, False])
-def test_what_fails_after_its_bake_is_set_aside_when_its_role_is_needed(due: bool) -> None:
+def crashing_after_bake(*others: Service, period: float = YEAR) -> World:
+    """Return a world in which ``api`` crashes on v2, and the idle role has the good v1."""
     newest = password(2, "b", 2 * DAY, good=False)
     secrets = password(1, "a", 3 * DAY), replace(newest, labels={**newest.labels, **DONE})
-    seen = world({"a": 3 * DAY, "b": 2 * DAY}, *secrets, on="db_v2", tasks=[ended(60), ended(20)])
-    seen = replace(seen, swarm=replace(seen.swarm, services=(API,)))
-    plan = planned(seen, configured(rotate_every=DAY if due else None))
+    ages, tasks = {"a": 3 * DAY, "b": 2 * DAY}, [ended(60), ended(20)]
+    seen = world(ages, *secrets, on="db_v2", period=period, tasks=tasks)
+    return replace(seen, swarm=replace(seen.swarm, services=(API, *others)))
+
+
+def set_aside(plan: Plan) -> list[str]:
+    return [n.docker_name for n in actions_of(plan, Annotate) if aside_label() in n.put]
+
+
+@pytest.mark.parametrize("due", [True, False])
+def test_what_fails_after_its_bake_is_set_aside_when_its_role_is_needed(due: bool) -> None:
+    plan = planned(crashing_after_bake(), configured(rotate_every=DAY if due else None))
     assert mints(plan) == []
-    set_aside = [n.docker_name for n in actions_of(plan, Annotate) if aside_label() in n.put]
-    assert set_aside == ["db_v2"] * due
+    assert set_aside(plan) == ["db_v2"] * due
+
+
+@pytest.mark.parametrize(
+    "seen",
+    [
+        crashing_after_bake(period=3 * DAY + 60),
+        crashing_after_bake(service_of("migrate", "db_v2", runs_once=True)),
+    ],
+    ids=["the good one expires in a minute", "a job keeps the newer one"],
+)
+def test_no_service_is_rolled_back_to_a_password_that_it_could_not_leave(seen: World) -> None:
+    plan = planned(seen, configured(rotate_every=DAY))
+    assert set_aside(plan) == []
+    assert mints(plan) == [("a", True, Reason.ROTATION_DUE)]
 
 
 def test_it_is_rotated_well_before_vault_does_so_by_itself() -> None:
