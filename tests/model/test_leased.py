@@ -278,8 +278,6 @@ class LeasedModel(LeasedMachine):
             valid = filter(self.is_valid, self.look().mirrors_of("default", "db"))
             self.operator.rollback("db", min(m.identity.version for m in valid), "")  # as advised
             self.seconds_pass(60, rest=3)
-        # Two leases of 20 s may be renewed in turn for ever, without four quiet seconds between.
-        self.a_role_changes("mq", 60.0, 1e6)
         for name in LEASED:
             self.rotate(name, "", "")
         self.vault.write("key", "plain")
