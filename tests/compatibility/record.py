@@ -46,6 +46,8 @@ def test_record(lab, leased_database, tmp_path_factory):
     stored = re.sub(r'(creds/app/|accessor": ")(\w{4})[\w.]+', r"\1example\2", stored)
     (folder / "swarm.json").write_text(stored + "\n")
     (folder / "values.json").write_text(python(HERE / "stored.py", folder))
+    if release not in ("bc1d07f", "522fd98"):
+        (folder / "importable.txt").write_text(python(HERE / "importable.py"))
     if not first:
         (folder / "surface.txt").write_text(python(HERE / "surface.py"))
         for name in ("audit.jsonl", "plan.json"):

@@ -11,6 +11,7 @@ import pytest
 
 from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
+from tests.compatibility.importable import is_importable
 from tests.compatibility.stored import values_of, view_of
 from tests.compatibility.story import json_keys
 from tests.compatibility.surface import surface
@@ -26,6 +27,12 @@ def released(name):
 
 def test_nothing_that_was_offered_is_gone():
     assert sorted(released("surface.txt") - surface()) == []
+
+
+def test_every_released_function_and_class_still_imports():
+    """A moved module needs a line in ``bridge/former_paths.py``, a moved name an alias."""
+    gone = [line for line in sorted(released("importable.txt")) if not is_importable(line)]
+    assert gone == []
 
 
 def test_every_json_key_is_still_printed(lab, leased_database):
