@@ -3,33 +3,41 @@
 import json
 
 from tests.integration.test_failure import POISON
+from tests.support.authority import Authority
+
+WITHOUT_LAYOUT_2 = ("bc1d07f", "522fd98")
+"""The releases before `files`, `pki`, `leased`, `wait` and the status in Vault."""
 
 
-def json_keys(lab, run, *, first_release=False):
-    """Play the story, and return the keys of all JSON that was printed.
+def json_keys(lab, database, run, *, release=None):
+    """Play the story, and return the keys of all JSON that was printed or written to Vault.
 
     Args:
         lab: Has the leased secret ``db``.
-        run: Runs a command of the bridge and returns its output.
-        first_release: Leave out what bc1d07f lacks.
+        database: Has the role of that secret.
+        run: Runs a command of the bridge, with further variables, and returns its output.
+        release: The release that runs; what it lacks is left out. None for today's code.
     """
     found = set()
+    first_release = release == "bc1d07f"
+    has_layout_2 = release not in WITHOUT_LAYOUT_2
 
-    def show(*words):
+    def show(*words, **environ):
         if not first_release or words in (("status",), ("plan",)):
-            printed = json.loads(run(*words, "--json"))
+            printed = json.loads(run(*words, "--json", **environ))
             found.update(key.replace(lab.prefix, "shop-") for key in _keys(printed, words[0]))
         else:
             run(*words)
 
     if not first_release:
         lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
-    rule = f'path "{lab.mount}/*" {{ capabilities = ["read", "list"] }}'
-    granted = lab.json("policy")["policies"]["swarm-bridge"]
-    lab.vault.policy(lab.name("swarm-bridge"), granted + rule)
+    lab.settings(retain={"versions": 5}, rollout={"bake": "2s"})
+    if has_layout_2:
+        _configure_layout_2(lab, database)
+        _configure_status(lab)
+    _grant(lab)
     if first_release:
         lab.settings(vault={k: v for k, v in lab.vault_settings().items() if k != "policy"})
-    lab.settings(retain={"versions": 5}, rollout={"bake": "2s"})
     for name, services in (("pw", {"api": {"target": "pw"}}), ("key", {"web": {"target": "key"}})):
         lab.secret(name, services)
         lab.rotate(name)
@@ -40,8 +48,13 @@ def json_keys(lab, run, *, first_release=False):
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.secret("refused", {})
     lab.rotate("refused", field="another")
+    if has_layout_2:
+        lab.rotate("login", user="shop")  # only the password changes, so `web` is skipped
     show("rotate", lab.name("db"))
     show("sync")
+    if has_layout_2:
+        found.update(document_keys(status_documents(lab)))
+        _show_layout_2(lab, show)
     lab.rotate("key")
     run("plan", "--out", str(lab.folder / "plan.json"))
     show("plan")
@@ -53,13 +66,93 @@ def json_keys(lab, run, *, first_release=False):
     for words in ("check", "health", "policy", "policy --engine", "render", "completion bash"):
         show(*words.split())
     show("evidence")
-    lab.swarm.create_secret(lab.name("old_v1"), lab.rotate("old").encode())
-    lab.secret("old", {"old": {"target": "old"}})
-    lab.service("old", replicas=1, secrets=[(lab.name("old_v1"), "old")])
+    _add_hand_made_secret(lab)
     show("adopt", "--dry-run")
     address, new = lab.vault_address, str(lab.folder / "new.yaml")
     show("init", "-c", new, "--address", address, "--secret", "a=b:c@d", "--yes")
     return found
+
+
+def _grant(lab):
+    """Give the bridge its printed policy, and the paths that the story adds later."""
+    rule = f'path "{lab.mount}/*" {{ capabilities = ["read", "list"] }}'
+    granted = lab.json("policy")["policies"]["swarm-bridge"]
+    lab.vault.policy(lab.name("swarm-bridge"), granted + rule)
+
+
+def _configure_layout_2(lab, database):
+    """Add a secret of each kind that needs layout 2: several files, a certificate, any lease."""
+    lab.settings(rollout={"bake": "2s", "max_in_flight": 3, "on_unchanged": "skip"})
+    lab.secret(
+        "login",
+        {"web": {"file": "user"}, "admin": {"file": "password"}},
+        files={"user": {"field": "user"}, "password": {"template": "{{ password }}"}},
+    )
+    lab.rotate("login", user="shop")
+    lab.issued(
+        "tls",
+        {"admin": {}},
+        pki={"mount": Authority(lab).mount, "role": "web", "common_name": "www.example.net"},
+        files={"cert": {"field": "certificate"}, "key": {"field": "private_key"}},
+    )
+    lab.issued(
+        "token", {"admin": {}}, leased={"path": f"{database.mount}/creds/app"}, format="json"
+    )
+    lab.service("admin", replicas=1)
+
+
+def _configure_status(lab):
+    """Turn the status in Vault on, with a trigger and a tree, which have fields of their own."""
+    tree = {
+        "kv": {"mount": lab.mount, "prefix": "apps/"},
+        "name": lab.name("app_{path}"),
+        "format": "json",
+        "mirror": "always",
+    }
+    lab.settings(
+        vault={**lab.vault_settings(), "status": {"mount": lab.mount}},
+        poll={"interval": "500ms", "trigger": {"mount": lab.mount, "path": "trigger"}},
+        trees=[tree],
+    )
+    lab.rotate("apps/mail")
+
+
+def _show_layout_2(lab, show):
+    show("wait", f"{lab.mount}/pw", "--timeout", "0", **vault_environ(lab))
+    for name in ("login", "tls", "token"):
+        show("status", lab.name(name))
+    show("policy", "--reader")
+
+
+def _add_hand_made_secret(lab):
+    lab.swarm.create_secret(lab.name("old_v1"), lab.rotate("old").encode())
+    lab.secret("old", {"old": {"target": "old"}})
+    lab.service("old", replicas=1, secrets=[(lab.name("old_v1"), "old")])
+
+
+def vault_environ(lab):
+    """Return the variables by which ``wait`` finds Vault."""
+    return {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
+
+
+def status_documents(lab):
+    """Return the data of each status document in Vault, by its path below the instance."""
+    folder = f"bridge-status/{lab.name('bridge')}"
+    listed = lab.vault.call("LIST", f"{lab.mount}/metadata/{folder}/secrets")
+    documents = {}
+    for path in ("bridge", "index", *(f"secrets/{name}" for name in listed["data"]["keys"])):
+        documents[path] = lab.vault.get(f"{lab.mount}/data/{folder}/{path}")["data"]
+    return documents
+
+
+def document_keys(documents):
+    """Return the fields of status documents, as ``vault:secrets.seen.version``."""
+    keys = set()
+    for path, data in documents.items():
+        keys.update(_keys(data, f"vault:{path.partition('/')[0]}"))
+    # The keys of these two mappings are paths and names of secrets.
+    by_name = ("vault:index.paths.", "vault:index.unresolved.")
+    return {key for key in keys if not key.startswith(by_name)}
 
 
 def _keys(value, path):

@@ -19,7 +19,10 @@ from bridge.model.reasons import Reason, State
 from bridge.publish.routes import pages
 from bridge.report import metric_list
 
-_PACKAGES = ("config", "check", "keys.durations", "servers.vault", "servers.swarm")
+_PACKAGES = """
+    apply check config keys.durations loop loop.watch operate report.metrics report.policy
+    report.status servers.swarm servers.vault servers.vault.http servers.vault.leases
+"""
 _NAMES = """
     __version__ LEAST_ENGINE_API SUPPORTED cli.main loop.Loop report.status.status_json
     report.policy.policy_hcl sources.kinds.KINDS sources.kind.Kind sources.kind.Prepared
@@ -77,7 +80,7 @@ def _keys(node, known, path):
 
 def _python():
     names = _NAMES.split()
-    for package in _PACKAGES:
+    for package in _PACKAGES.split():
         names += (f"{package}.{n}" for n in importlib.import_module(f"bridge.{package}").__all__)
     for name in names:
         module, _, last = f"bridge.{name}".rpartition(".")
@@ -91,6 +94,8 @@ def _python():
 
 def _signature(name, found):
     yield f"python {name}"
+    if not callable(found):
+        return  # a constant, which may be an instance of a dataclass
     is_ours = inspect.isclass(found) and inspect.isfunction(found.__init__)
     if not (is_ours or inspect.isroutine(found) or dataclasses.is_dataclass(found)):
         return

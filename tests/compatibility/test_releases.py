@@ -5,6 +5,7 @@ The files in ``releases`` were written by the releases themselves (``record.py``
 
 import json
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -35,13 +36,13 @@ def test_every_released_function_and_class_still_imports():
     assert gone == []
 
 
-def test_every_json_key_is_still_printed(lab, leased_database):
-    leased_database(services=(), default_ttl="10m")
-    printed = json_keys(lab, lambda *words: lab.cli(*words, code=None))
-    assert sorted(released("json-keys.txt") - printed) == []
+def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_database):
+    leased = leased_database(services=(), default_ttl="10m")
+    keys = json_keys(lab, leased.database, partial(lab.cli, code=None))
+    assert sorted(released("json-keys.txt") - keys) == []
 
 
-@pytest.mark.parametrize("release", ["bc1d07f", "522fd98"])
+@pytest.mark.parametrize("release", ["bc1d07f", "522fd98", "bbce4c0"])
 def test_labels_and_state_config_open_whole(release):
     view = view_of(RELEASES / release)
     assert view.unread == ()
@@ -57,15 +58,38 @@ def test_labels_and_state_config_open_whole(release):
     assert "retry" in now["wishes"]
 
 
-def test_the_evidence_verifies_with_all_its_records(lab):
-    file = RELEASES / "522fd98/audit.jsonl"
+def test_labels_of_layout_2_keep_their_meaning():
+    view = view_of(RELEASES / "bbce4c0")
+    second, first = view.mirrors_of("shop-bridge", "shop-login")
+    assert {file: stored.name for file, stored in second.files.items()} == {
+        "user": "shop-login_user_v2",
+        "password": "shop-login_password_v2",
+    }
+    assert second.unchanged == {first.files["user"].id}
+    skipped = {view.service_by_id[id_].name: r.skipped for id_, r in second.records.items()}
+    assert skipped == {"shop-web": True, "shop-admin": False}
+
+    (certificate,) = view.mirrors_of("shop-bridge", "shop-tls")
+    assert certificate.identity.source.key == "pki"
+    assert certificate.files.keys() == {"cert", "key"}
+    assert certificate.leased.is_tracked
+
+    (credential,) = view.mirrors_of("shop-bridge", "shop-token")
+    assert credential.identity.source.key == "leased"
+    assert credential.lease_role == credential.identity.source
+
+
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0"])
+def test_the_evidence_verifies_with_all_its_records(lab, release):
+    file = RELEASES / release / "audit.jsonl"
     lab.settings(instance="shop-bridge")
     shown = lab.json("evidence", "--offline", str(file))
     assert shown["records"] == [json.loads(line) for line in file.read_text().splitlines()]
 
 
-def test_the_plan_file_opens_whole():
-    text = (RELEASES / "522fd98/plan.json").read_text()
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0"])
+def test_the_plan_file_opens_whole(release):
+    text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
 
 
@@ -74,3 +98,9 @@ def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
         load(str(RELEASES / "522fd98/bridge.yaml"), {}).desired.digest
         == "3c98e40f4e7968e7d4d6d66e986aba13"
     )
+
+
+def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased():
+    folder = RELEASES / "bbce4c0"
+    plan = json.loads((folder / "plan.json").read_text())
+    assert load(str(folder / "bridge.yaml"), {}).desired.digest == plan["configuration"]
