@@ -81,7 +81,7 @@ def _keys(node, known, path):
 def _python():
     names = _NAMES.split()
     for package in _PACKAGES.split():
-        names += (f"{package}.{n}" for n in importlib.import_module(f"bridge.{package}").__all__)
+        names += (f"{package}.{name}" for name in _exported_by(package))
     for name in names:
         module, _, last = f"bridge.{name}".rpartition(".")
         found = getattr(importlib.import_module(module), last)
@@ -90,6 +90,13 @@ def _python():
             ours = (base for base in found.__mro__ if base.__module__.startswith("bridge."))
             for member in {m for base in ours for m in vars(base) if not m.startswith("_")}:
                 yield from _signature(f"{name}.{member}", getattr(found, member))
+
+
+def _exported_by(package):
+    try:
+        return importlib.import_module(f"bridge.{package}").__all__
+    except (ModuleNotFoundError, AttributeError):
+        return ()  # an older release; in today's code its recorded lines are then missed
 
 
 def _signature(name, found):
