@@ -530,8 +530,20 @@ def test_a_service_that_lost_two_credentials_gets_both_in_one_update() -> None:
 
 
 def test_the_role_of_a_rollback_target_is_not_rotated():
-    """I4: in this run the rollback is damped, so only the open record names the password."""
-    run(LeasedModel, 102, steps=40)
+    """I4: the rollback is damped, so only the open record names the password."""
+    model = LeasedModel()
+    settings = {"in_flight": 2, "everybody": False, "lags": True, "every": 90.0, "verified": False}
+    model.begin(("pause", "pause"), (3, 3), default=20.0, longest=200.0, kind="static", **settings)
+    model.time_passes(5)
+    model.vault_is_away(3)
+    model.a_whole_rotation("mq", "", "first")
+    model.time_passes(7)
+    model.ill_during_a_rotation("a", 90)
+    model.vault_is_away(33)
+    model.somebody_is_quicker(after=3)
+    model.rotate("db", "", "")
+    model.a_whole_rotation("mq", POISON, "first")
+    model.teardown()
 
 
 def test_leases_that_expire_in_outages_are_replaced_each_time(model: LeasedModel) -> None:
@@ -628,5 +640,16 @@ def test_a_static_pair_keeps_its_good_password_while_services_crash_on_the_newer
 
 
 def test_a_failure_is_forgotten_before_the_next_generation_is_issued() -> None:
-    """I11: in this run the service that failed is removed."""
-    run(LeasedModel, 481, steps=40)
+    """I11: the service that failed is removed."""
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": True, "lags": True, "every": None, "verified": True}
+    settings |= {"default": 20.0, "longest": 1e5, "kind": "pipeline", "crashes": True}
+    model.begin(("rollback", "rollback"), (2, 2), **settings)
+    model.time_passes(4)
+    model.vault_is_away(8)
+    model.another_bridge_acts(fence=False)
+    model.the_database_is_away(33)
+    model.vault_is_away(1)
+    model.time_passes(14)
+    model.deployed_again("b", replicas=1, away=1, same=True)
+    model.teardown()

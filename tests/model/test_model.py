@@ -414,5 +414,10 @@ def test_a_suspect_on_a_sick_service_holds_no_healthy_one() -> None:
 
 
 def test_an_update_keeps_its_place_when_an_operator_rolls_its_version_back():
-    """I7: in this run Swarm is still updating the last service."""
-    run(Model, 583, steps=40)
+    """I7: Swarm is still updating the last service."""
+    model = Model()
+    settings = {"in_flight": 1, "everybody": True, "lags": True, "keep": 2, "waves": (("b",),)}
+    model.begin(("pause", "pause", "continue"), (1, 3, 1), **settings)
+    model.answers_of_vault_come_late(("new", "former"))
+    model.all_deployed_again_after_a_rollback("key", replicas=3, same=True)
+    model.teardown()
