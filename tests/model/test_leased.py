@@ -79,8 +79,21 @@ class LeasedModel(LeasedMachine):
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
         assert mirror.id not in self.in_use(absent), mirror
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in mirror.asides.values())
-        if mirror.good and not failed:
+        if mirror.good and not failed and not self.pair_may_take(mirror, newer):
             assert any(m.good or self.none_runs_on(m, view) for m in newer), mirror
+
+    def pair_may_take(self, unused: SecretVersion, newer: Collection[SecretVersion]) -> bool:
+        """I4: tell whether a static pair's next generation may take the role of a good password.
+
+        The model has no jobs, so only an expiry keeps services from returning to a password.
+        """
+        assert unused.leased
+        if unused.leased.lease or unused.leased.retiring:
+            return False  # no static role, or it is rotated to retire it and not for a generation
+        if any(mark.by == By.OPERATOR for mark in unused.asides.values()):
+            return True
+        expires_soon = self.credential(unused).ends <= self.clock() + 2 * TIMEOUT
+        return bool(newer) and expires_soon
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of what specs, open rollouts and unfinished tasks refer to.
@@ -652,4 +665,20 @@ def test_a_failure_is_forgotten_before_the_next_generation_is_issued() -> None:
     model.vault_is_away(1)
     model.time_passes(14)
     model.deployed_again("b", replicas=1, away=1, same=True)
+    model.teardown()
+
+
+def test_a_static_pair_takes_the_good_role_that_an_operator_rolled_back_from() -> None:
+    """I4: a pair has no third role."""
+    model = LeasedModel()
+    settings = {"in_flight": 2, "everybody": True, "lags": True, "every": None, "verified": False}
+    settings |= {"default": 20.0, "longest": 200.0, "kind": "static", "crashes": True}
+    model.begin(("pause", "pause"), (3, 1), **settings)
+    model.time_passes(4)
+    model.the_database_is_away(3)
+    model.time_passes_unseen(2)
+    model.the_database_is_away(30)
+    model.a_long_time_passes(90)
+    model.somebody_is_quicker(after=0)
+    model.rolled_back_by_hand("b")
     model.teardown()
