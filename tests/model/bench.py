@@ -239,7 +239,10 @@ class Bench:
     def _rests(self) -> bool:
         """Tell whether the latest plan has nothing to do, to wait for or to try again."""
         plan = self.plan
-        return bool(plan and plan.finished and not any(hold.until for hold in plan.holds))
+        if plan is None or is_written(plan):
+            return False
+        # Only renewals are left, and they go on for ever.
+        return replace(plan, chains=()).finished and not any(hold.until for hold in plan.holds)
 
     def _is_due(self, contents: bytes) -> bool:
         plan, now = self.plan, self.clock()

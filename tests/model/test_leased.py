@@ -682,3 +682,14 @@ def test_a_static_pair_takes_the_good_role_that_an_operator_rolled_back_from() -
     model.somebody_is_quicker(after=0)
     model.rolled_back_by_hand("b")
     model.teardown()
+
+
+def test_leases_that_are_renewed_in_turn_are_at_rest() -> None:
+    """I5: the renewals of two short leases never leave four quiet seconds."""
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": True, "lags": True, "every": 90.0, "verified": False}
+    settings |= {"default": 20.0, "longest": 120.0, "kind": "pipeline", "crashes": True}
+    model.begin(("pause", "rollback"), (3, 2), **settings)
+    model.deployed_again("b", replicas=2, away=8, same=True)
+    model.deployed_again("a", replicas=1, away=1, same=True)
+    model.teardown()
