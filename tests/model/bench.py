@@ -6,29 +6,24 @@ import copy
 import io
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 from typing import ParamSpec, cast
 
-from bridge.apply.actions import Applier
-from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
 from bridge.errors import SwarmUnreachable
+from bridge.loop.reconcile import Step
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.probe import Verification, Verified
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import NOT_YET
 from bridge.model.versions.labels import labels_by_service
 from bridge.observe.swarm.read import look_at_swarm
-from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.observe.vault.read import look_at_generation, look_at_vault
-from bridge.report.log.actions import ActionLog
 from bridge.runtime import logs
-from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.units import Units
+from tests.model.process import Process
 from tests.model.runs import tuples
 from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault
 
@@ -70,14 +65,14 @@ class Verdicts:
 
 
 class Bench:
-    """One bridge with what it remembers.
+    """A bridge and its servers. The bridge starts with its first cycle.
 
     Attributes:
         alone: Whether no bridge ever acted beside another, or on what it saw too long ago.
         former: The world that the latest cycle saw.
+        plan: The plan of the latest cycle.
         fence: What the bridge finds when it makes sure that it leads.
         refuted: Names of the services that do not pass their verification.
-        verified: What is known of those that the latest cycle wanted.
         said: All that was logged.
     """
 
@@ -91,16 +86,11 @@ class Bench:
         self.clock = Clock()
         self.vault = FakeVault(self.clock)
         self.swarm = FakeSwarm(self.clock, nodes=3)
-        self.watch = SwarmWatch(
-            cast("Swarm", self.swarm), "default", TwoClocks(self.clock, self.clock)
-        )
-        self.watch.cache.opened()
-        self.memory = Memory()
         self.former: World | None = None
         self.plan: Plan | None = None
         self.fence = True
         self.refuted: set[str] = set()
-        self.verified: dict[Verification, Verified] = {}
+        self._processes: dict[str, Process] = {}
         self._seen: tuple[bytes, SwarmView] | None = None
         self._left: bytes = b""
         self._latest = 0.0
@@ -119,72 +109,45 @@ class Bench:
         return self._seen[1]
 
     def look_at_all(self) -> World:
-        """Look at everything, each generation anew."""
-        return self._with_vault(self.look())
-
-    def _look_where_it_moves(self) -> World:
-        for event in self.swarm.happened():
-            self.watch.cache.heard(event)
-        return self._with_vault(self.watch.look())
-
-    def _with_vault(self, swarm: SwarmView) -> World:
-        vault, now = cast("Vault", self.vault), self.clock()
+        """Look at both servers as a command does, without the bridge."""
+        swarm, vault, now = self.look(), cast("Vault", self.vault), self.clock()
         view = look_at_vault(vault, Units(self.desired.sources), now)
         generations = {
             mirror.id: look_at_generation(vault, mirror, now)
             for mirror in swarm.mirrors
             if mirror.leased and mirror.leased.lease and not mirror.leased.ended
         }
-        return World(replace(view, generations=generations), swarm, dict(self.verified))
+        return World(replace(view, generations=generations), swarm)
 
-    def cycle(self, world: World | None = None) -> Plan:
-        """Run a cycle; on a world that was seen before, where one is given.
+    # --- the bridge ------------------------------------------------------------------------------
 
-        It looks at what events told of and at what moves, and before it writes at all.
-        """
-        partly = world is None
-        world = world or self._look_where_it_moves()
-        plan = decide(self.desired, world, self.memory, self.clock())
-        if partly and is_written(plan):
-            world = replace(world, swarm=self.watch.look_at_all())
-            plan = decide(self.desired, world, self.memory, self.clock())
-        self.former = world
-        self.a_world_is_seen(world)
-        journal = ActionLog(logs.logger(), "default")
-        journal.follow(world.swarm)
+    def process(self, name: str = "first") -> Process:
+        """Return a bridge that runs; a changed configuration starts it anew, as a reload does."""
+        if name not in self._processes or self._processes[name].desired is not self.desired:
+            self._processes[name] = Process(self)
+        return self._processes[name]
 
-        def tell(outcome: Outcome) -> None:
-            journal.tell(outcome)
-            assert "unexpected" not in outcome.message, outcome
+    @property
+    def memory(self) -> Memory:
+        """What the bridge remembers of its cycles."""
+        return self.process().reconciler.memory
 
-        applier = Applier(
-            cast("Vault", self.vault),
-            cast("Swarm", self.swarm),
-            instance="default",
-            look=self.look,
-            fence=lambda: self.fence,
-            tell=self.verdicts.kept(tell),
-        )
-        self.plan = plan
-        self.verified = {
-            wanted: Verified(wanted.service not in self.refuted) for wanted in plan.verifications
-        }
-        writes = len(self.swarm.writes)
-        try:
-            outcomes = applier.apply(plan, lambda: False)
-        finally:
-            self.verdicts.check()
-            if len(self.swarm.writes) > writes:
-                self.the_bridge_has_written()
-        self.memory = remember(self.desired, self.memory, world, outcomes, self.clock())
-        self._left, self._latest = self.swarm.contents(), self.clock()
-        return plan
+    def restart(self) -> None:
+        """End the bridge; the next cycle is that of a new process."""
+        self._processes.pop("first", None)
 
-    def a_world_is_seen(self, world: World) -> None:
-        """Take note of what a cycle has seen, before it acts."""
+    def cycle(self) -> Plan:
+        """Run a cycle."""
+        return self._run(self.process().step)
 
-    def the_bridge_has_written(self) -> None:
-        """Judge the swarm after a cycle that changed it, also one that crashed."""
+    def cycle_of_another_bridge(self) -> None:
+        """Run a cycle of a second bridge, which believes to lead too."""
+        self._run(self.process("second").step)
+
+    def cycle_on_a_stale_read(self) -> None:
+        """Run a cycle on what the latest one could read."""
+        self.alone = False
+        self._run(self.process().step_on_a_stale_read)
 
     def cycle_with_late_answers(self, late: Iterable[str]) -> None:
         """Run a cycle on the swarm as it is, and on answers of Vault of different ages.
@@ -193,14 +156,38 @@ class Bench:
             late: For each source whether its answer is new (``new``), that of the latest cycle
                 (``former``), or has not come yet (``none``), as after a start.
         """
-        world = self.look_at_all()
-        former = self.former.vault if self.former else world.vault
-        paths, asked = dict(world.vault.paths), dict(world.vault.asked)
-        for source, age in zip(self.desired.sources, late, strict=False):
-            if age != "new":
-                paths[source] = former.paths.get(source, NOT_YET) if age == "former" else NOT_YET
-                asked[source] = former.asked_at(source)
-        self.cycle(replace(world, vault=replace(world.vault, paths=paths, asked=asked)))
+        ages = dict(zip(self.desired.sources, late, strict=False))
+        former = [source for source, age in ages.items() if age == "former"]
+        unread = [source for source, age in ages.items() if age == "none"]
+        self._run(partial(self.process().step_with_late_answers, former, unread))
+
+    def _run(self, step: Callable[[], Step]) -> Plan:
+        for event in self.swarm.happened():
+            for process in self._processes.values():
+                process.reconciler.follower.heard(event)
+        writes = len(self.swarm.writes)
+        try:
+            plan = step().plan
+        finally:
+            self.verdicts.check()
+            if len(self.swarm.writes) > writes:
+                self.the_bridge_has_written()
+        self._left, self._latest = self.swarm.contents(), self.clock()
+        return plan
+
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        """Take note of what a cycle has seen and decided, before it acts."""
+        self.former = world
+        self.plan = plan
+
+    def an_action_has_ended(self, outcome: Outcome) -> None:
+        """Fail on an error in the bridge's own code, which it reports as an outcome."""
+        assert "unexpected" not in outcome.message, outcome
+
+    def the_bridge_has_written(self) -> None:
+        """Judge the swarm after a cycle that changed it, also one that crashed."""
+
+    # --- time and trouble ------------------------------------------------------------------------
 
     def seconds_pass(self, count: int, *, rest: int = 0) -> None:
         """Let seconds pass, with cycles when a bridge that runs has them: see ``cadence``.
@@ -260,8 +247,7 @@ class Bench:
         try:
             self.cycle()
         except Crash:
-            self.memory = Memory()
-            self.watch.cache.opened()
+            self.restart()
         finally:
             self.no_trouble()
 
@@ -282,6 +268,9 @@ class Bench:
         self.no_trouble()
         for _ in range(unseen):
             self.tick()
+        self.swarm.happened()
+        for process in self._processes.values():
+            process.reconciler.follower.opened()
 
     def tick(self) -> None:
         """Let a second pass."""

@@ -21,9 +21,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.configuration.probe import Probe
-from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.world import World
 from bridge.model.stored.leased import custody_meta
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.operate.requests import Operator, WishRefused
@@ -67,7 +65,6 @@ class LeasedMachine(Promises):
     def __init__(self) -> None:
         super().__init__()
         self.leases = self.vault.leases
-        self.others_memory = Memory()
         self.ids: dict[str, str] = {}
         self.good_cycles: list[float] = []
         self._troubled = 0.0
@@ -168,11 +165,11 @@ class LeasedMachine(Promises):
         """Note that secrets or services have trouble just now."""
         self.trouble_at |= dict.fromkeys(names, self.clock())
 
-    def cycle(self, world: World | None = None) -> Plan:
-        plan = super().cycle(world)
+    def cycle(self) -> Plan:
+        plan = super().cycle()
         if self.leases.away or self.leases.database_away:
             self._troubled = self.clock()
-        if world is None and self._troubled != self.clock():
+        if self._troubled != self.clock():
             self.good_cycles.append(self.clock())
         return plan
 
@@ -239,7 +236,7 @@ class LeasedMachine(Promises):
 
     @step()
     def restarted(self) -> None:
-        self.memory = Memory()
+        self.restart()
 
     @step(fence=EITHER)
     def a_stale_look(self, fence: bool) -> None:
@@ -248,9 +245,8 @@ class LeasedMachine(Promises):
         Args:
             fence: Whether it still leads.
         """
-        self.alone = False
         self.fence = fence
-        self.cycle(self.former)
+        self.cycle_on_a_stale_read()
         self.fence = True
 
     @step(late=LATE_ANSWERS)
@@ -262,9 +258,7 @@ class LeasedMachine(Promises):
     def another_bridge_acts(self, fence: bool) -> None:
         """For a moment two of them believe to lead."""
         self.fence = fence
-        self.memory, self.others_memory = self.others_memory, self.memory
-        self.cycle()
-        self.memory, self.others_memory = self.others_memory, self.memory
+        self.cycle_of_another_bridge()
         self.fence = True
 
     # --- Vault and its database ------------------------------------------------------------------

@@ -20,7 +20,6 @@ from bridge.model.configuration.desired import (
     Waves,
 )
 from bridge.model.configuration.probe import Probe
-from bridge.model.cycle.memory import Memory
 from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
@@ -45,7 +44,6 @@ class Machine(Promises):
 
     def __init__(self) -> None:
         super().__init__()
-        self.others_memory = Memory()
         self.ids: dict[str, str] = {}
         self.kept: set[tuple[str, str]] = set()
         self.failed: set[str] = set()
@@ -144,8 +142,7 @@ class Machine(Promises):
     @step()
     def a_stale_look(self) -> None:
         """The manager that answers has been cut off, and knows nothing of the latest."""
-        self.alone = False
-        self.cycle(self.former)
+        self.cycle_on_a_stale_read()
 
     @step(late=LATE_ANSWERS)
     def answers_of_vault_come_late(self, late: list[str]) -> None:
@@ -156,13 +153,11 @@ class Machine(Promises):
     def another_bridge_acts(self) -> None:
         """For a moment two of them believe to lead."""
         self.alone = False
-        self.memory, self.others_memory = self.others_memory, self.memory
-        self.cycle()
-        self.memory, self.others_memory = self.others_memory, self.memory
+        self.cycle_of_another_bridge()
 
     @step()
     def restarted(self) -> None:
-        self.memory = Memory()
+        self.restart()
 
     # --- the security team -----------------------------------------------------------------------
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
 from bridge.model.text.times import moment
 from bridge.model.versions.labels import GOOD, ROLL, WOKEN
@@ -159,9 +158,9 @@ class Promises(Bench):
     def idle_cycles_write_nothing(self, seconds: int) -> None:
         """I5: with and without what a process remembers."""
         writes = len(self.swarm.writes)
-        for memory in (self.memory, Memory()):
-            self.memory = memory
-            self.seconds_pass(seconds)
+        self.seconds_pass(seconds)
+        self.restart()
+        self.seconds_pass(seconds)
         assert self.swarm.writes[writes:] == []
 
 

@@ -1,6 +1,6 @@
 """The whole bridge against servers in memory, with whatever can happen in any order.
 
-The real look, decision and application run; only the servers are fakes. Whatever was done, the
+The real ``Reconciler`` runs its cycles; the servers are fakes. Whatever was done, the
 invariants hold after each step, and once the trouble ends everything comes to rest where it should.
 """
 
@@ -12,6 +12,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import wave_of
+from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
@@ -41,7 +42,8 @@ class Model(Machine):
         super().__init__()
         self.baked: set[tuple[str, str]] = set()
 
-    def a_world_is_seen(self, world: World) -> None:
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        super().a_plan_is_made(world, plan)
         self.baked |= {
             (service_id, mirror.id)
             for mirror in world.swarm.mirrors

@@ -17,7 +17,6 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.configuration.desired import Mapping as ServiceMapping
-from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
 from bridge.model.stored.marks import By
 from bridge.operate.requests import Operator
@@ -92,7 +91,7 @@ class Pair(Bench):
 
     def syncs(self) -> None:
         """Run cycles as ``sync`` does, with a memory of its own: until a plan is finished."""
-        self.memory = Memory()
+        self.restart()
         while not self.cycle().finished:
             self.tick()
 

@@ -5,9 +5,11 @@ Time passes by ``tick``, a second each.
 
 from __future__ import annotations
 
+import functools
+import marshal
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import Concealed
@@ -18,9 +20,24 @@ from tests.support.fakes.store import Clock, Json, Store, copied, frozen, refere
 _NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9._-]{0,62}[a-zA-Z0-9])?")
 _MOST = 512_000
 
+_T = TypeVar("_T")
+
 
 class Crash(BaseException):
     """The bridge is killed here."""
+
+
+def _changes(method: Callable[..., _T]) -> Callable[..., _T]:
+    """Mark a method after which ``contents`` is outdated; the models ask for that very often."""
+
+    @functools.wraps(method)
+    def changing(swarm: FakeSwarm, *args: Any, **kwargs: Any) -> _T:
+        try:
+            return method(swarm, *args, **kwargs)
+        finally:
+            swarm._contents = None  # noqa: SLF001 - it decorates the methods of that class
+
+    return changing
 
 
 class FakeSwarm:
@@ -49,6 +66,7 @@ class FakeSwarm:
         self.trouble: Callable[[str, bool], None] = lambda _what, _after: None
         self.asked: list[str] = []
         self._told: dict[tuple[str, str], bytes] = {}
+        self._contents: bytes | None = None
         self.writes: list[str] = []
         self.seen_update: Callable[[str, Json, Json], None] = lambda _service, _before, _after: None
         self.seen_removal: Callable[[str], None] = lambda _secret: None
@@ -62,8 +80,20 @@ class FakeSwarm:
 
     def contents(self) -> bytes:
         """Return all that can be seen by what the bridge calls; equal bytes are equal answers."""
-        store, cluster = self._store, self._cluster
-        return frozen([store.services, store.secrets, store.configs, cluster.tasks, cluster.nodes])
+        if self._contents is None:
+            store, cluster = self._store, self._cluster
+            objects = [store.services, store.secrets, store.configs]
+            self._contents = frozen([*objects, cluster.tasks, cluster.nodes])
+        return self._contents
+
+    def as_it_was(self, contents: bytes) -> FakeSwarm:
+        """Return a manager that answers reads from earlier ``contents``."""
+        earlier = FakeSwarm(self._clock)
+        store, cluster = earlier._store, earlier._cluster
+        store.services, store.secrets, store.configs, cluster.tasks, cluster.nodes = marshal.loads(
+            contents
+        )
+        return earlier
 
     def happened(self) -> list[Json]:
         """Return what the engine tells of since it was asked the last time.
@@ -187,6 +217,7 @@ class FakeSwarm:
     def _write(self, what: str, act: Callable[[], Any]) -> Any:
         self.trouble(what, False)
         done = act()
+        self._contents = None
         self.writes.append(what)
         self.trouble(what, True)
         return done
@@ -228,6 +259,7 @@ class FakeSwarm:
 
     # --- what people do --------------------------------------------------------------------------
 
+    @_changes
     def deploy(
         self,
         name: str,
@@ -262,6 +294,7 @@ class FakeSwarm:
             self._cluster.run(task)
         return made
 
+    @_changes
     def edit(self, service_id: str, change: Callable[[Json], None]) -> None:
         """Write a service as somebody else does."""
         service = self._store.one(self._store.services, service_id)
@@ -278,6 +311,7 @@ class FakeSwarm:
         """Let tasks fare with a secret as with another content: its credential is over."""
         self._store.data[secret_id] = content.encode()
 
+    @_changes
     def remove_service(self, service_id: str) -> None:
         """Remove a service; its tasks end in their own time, and are forgotten then."""
         del self._store.services[service_id]
@@ -286,6 +320,7 @@ class FakeSwarm:
             if task["ServiceID"] == service_id:
                 task["DesiredState"] = "remove"
 
+    @_changes
     def roll_back(self, service_id: str) -> None:
         """Do as ``docker service rollback``: Spec and PreviousSpec change places.
 
@@ -301,14 +336,17 @@ class FakeSwarm:
         )
         self._orchestrator.reconcile(service)
 
+    @_changes
     def node_down(self, node_id: str) -> None:
         """Take a node down: what runs there is said to run for ever, and is started elsewhere."""
         self._cluster.nodes[node_id]["Status"]["State"] = "down"
 
+    @_changes
     def drain(self, node_id: str) -> None:
         """Let a node end all its tasks and take no new ones, as ``--availability drain`` does."""
         self._cluster.nodes[node_id]["Spec"]["Availability"] = "drain"
 
+    @_changes
     def node_up(self, node_id: str) -> None:
         """Bring a node back: it ends what it shall no longer run, and takes tasks again."""
         self._cluster.nodes[node_id]["Status"]["State"] = "ready"
@@ -318,6 +356,7 @@ class FakeSwarm:
         """Let updates that fail be taken back before their tasks are replaced."""
         self._orchestrator.hasty = True
 
+    @_changes
     def tick(self) -> None:
         """Let a second pass."""
         self._clock.now += 1

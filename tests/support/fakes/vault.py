@@ -58,6 +58,9 @@ class FakeVault:
     def heed(self, _cancellation: object) -> None:
         """Answer at once, so that there is nothing to give up."""
 
+    def keep(self) -> None:
+        """Renew nothing: the login never ends."""
+
     # --- what the bridge calls -------------------------------------------------------------------
 
     def metadata(self, path: KvPath, *, patient: bool = True) -> Json:

@@ -1,0 +1,223 @@
+"""One process of the bridge over servers in memory: the real ``Reconciler``, without its threads.
+
+Three parts are replaced, since they would need threads or a second machine: the leader's lease
+(``clocks`` runs the real one), the pace at which Vault is read, and the probes of ``verify``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any, Protocol, cast
+from unittest.mock import patch
+
+from bridge.config import Configuration
+from bridge.evidence.auditor import Auditor
+from bridge.leader.lease import Lead, Lease
+from bridge.loop.reconcile import Reconciler, Step
+from bridge.loop.wiring import Wiring
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.probe import Verification, Verified
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.cycle.memory import Outcome
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.vault.folder import Unit
+from bridge.model.versions.source import Source
+from bridge.observe.vault.watcher import VaultWatcher
+from bridge.runtime import logs
+from bridge.runtime.clock import Clock as TwoClocks
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from tests.support.fakes import Clock, FakeSwarm, FakeVault
+
+SETTINGS = Settings(
+    vault=VaultSettings(address="http://v", auth=TokenFile("")),
+    docker=DockerSettings("unix:///d"),
+    poll_interval=1.0,
+)
+
+_READS = frozenset(("services", "service", "tasks", "nodes", "secrets", "secret", "config"))
+
+
+class Surroundings(Protocol):
+    """The servers that a process talks to, and the model that watches it; see ``Bench``."""
+
+    desired: Desired
+    clock: Clock
+    vault: FakeVault
+    swarm: FakeSwarm
+    fence: bool
+    refuted: set[str]
+
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        """Take note of a decision, before it is carried out."""
+
+    def an_action_has_ended(self, outcome: Outcome) -> None:
+        """Take note of an outcome, before the next action begins."""
+
+
+class Process:
+    """A bridge from its start until it is killed, or reads another configuration."""
+
+    def __init__(self, bench: Surroundings) -> None:
+        self.desired = bench.desired
+        self._bench = bench
+        self._manager = _Manager(bench.swarm)
+        self._stopped_at: float | None = None
+        self._began = bench.clock()
+        self._swarm_then = bench.swarm.contents()
+
+        configuration = Configuration(self.desired, SETTINGS)
+        clock = TwoClocks(self._now, self._now)
+        swarm = cast("Swarm", self._manager)
+        wiring = Wiring(configuration, clock=clock, vault=cast("Vault", bench.vault), swarm=swarm)
+        wiring.lease = _GrantedLease(swarm, self.desired.instance, lambda: bench.fence)
+        wiring.lead = Lead(wiring.lease, lambda: False)
+        with (
+            patch("bridge.loop.watch.VaultWatcher", self._make_watcher),
+            patch("bridge.loop.watch.Verifier", lambda: _Verifier(bench.refuted)),
+            patch("bridge.loop.reconcile.Auditor", self._make_auditor),
+        ):
+            self.reconciler = Reconciler(configuration, wiring, clock, logs.logger())
+        self.reconciler.follower.opened()
+
+    def step(self) -> Step:
+        """Run one cycle."""
+        self._began = self._bench.clock()
+        self._swarm_then = self._bench.swarm.contents()
+        return self.reconciler.step()
+
+    def step_with_late_answers(self, late: Collection[Source], unread: Collection[Source]) -> Step:
+        """Run a cycle in which Vault has not answered for some sources yet.
+
+        Args:
+            late: Sources of which the former answer counts.
+            unread: Sources without any answer, as after a start.
+        """
+        self._watcher.forget(unread)
+        self._watcher.late = {*late, *unread}
+        try:
+            return self.step()
+        finally:
+            self._watcher.late = set()
+
+    def step_on_a_stale_read(self) -> Step:
+        """Decide at the time of the latest cycle and on what that could read; act now."""
+        self._stopped_at = self._began
+        self._manager.stale = self._bench.swarm.as_it_was(self._swarm_then)
+        self._watcher.late = set(self.desired.sources)
+        self.reconciler.follower.forget()
+        try:
+            return self.reconciler.step()
+        finally:
+            self._wake_up()
+            self._watcher.late = set()
+            self.reconciler.follower.forget()
+
+    def _now(self) -> float:
+        return self._stopped_at or self._bench.clock()
+
+    def _wake_up(self) -> None:
+        self._stopped_at = None
+        self._manager.stale = None
+
+    def _make_watcher(self, *arguments: Any) -> VaultWatcher:
+        self._watcher = _EagerWatcher(*arguments)
+        return self._watcher
+
+    def _make_auditor(self, *arguments: Any, **named: Any) -> Auditor:
+        auditor = _Witness(*arguments, **named)
+        auditor.decided = self._decided
+        auditor.acted = self._bench.an_action_has_ended
+        return auditor
+
+    def _decided(self, world: World, plan: Plan) -> None:
+        self._wake_up()
+        self._bench.a_plan_is_made(world, plan)
+
+
+class _Manager:
+    """The connection to the swarm.
+
+    Attributes:
+        stale: The earlier state from which reads are answered, as by a manager that is cut off.
+    """
+
+    def __init__(self, swarm: FakeSwarm) -> None:
+        self._swarm = swarm
+        self.stale: FakeSwarm | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        if self.stale and name in _READS:
+            return getattr(self.stale, name)
+        return getattr(self._swarm, name)
+
+
+class _GrantedLease(Lease):
+    """A lease that every process believes to hold; only the fence may find out otherwise."""
+
+    def __init__(self, swarm: Swarm, instance: str, fence: Callable[[], bool]) -> None:
+        super().__init__(swarm, instance=instance)
+        self._fence = fence
+
+    def hold(self) -> bool:
+        return True
+
+    def is_ours(self) -> bool:
+        return True
+
+    def renew(self) -> bool:
+        return self._fence()
+
+
+class _EagerWatcher(VaultWatcher):
+    """Reads every source in every cycle, so that a script decides what the bridge knows.
+
+    Attributes:
+        late: Sources whose answers do not arrive for now.
+    """
+
+    late: Collection[Source] = ()
+
+    def catch_up(self) -> None:
+        self._schedule.all_due(self._clock.boot())
+        super().catch_up()
+
+    def _ask(self, vault: Vault, unit: Unit) -> None:
+        if any(source in self.late for source in unit):
+            self._schedule.answered(unit, self._clock.boot())
+        else:
+            super()._ask(vault, unit)
+
+
+class _Verifier:
+    """Has the result of each verification by the next cycle.
+
+    Args:
+        refuted: Names of the services that do not pass.
+    """
+
+    def __init__(self, refuted: Collection[str]) -> None:
+        self._refuted = refuted
+        self._results: dict[Verification, Verified] = {}
+
+    def want(self, wanted: Iterable[Verification]) -> None:
+        self._results = {each: Verified(each.service not in self._refuted) for each in wanted}
+
+    def found(self) -> Mapping[Verification, Verified]:
+        return self._results
+
+
+class _Witness(Auditor):
+    """Passes on what every auditor is shown: each plan before it begins, and each outcome."""
+
+    decided: Callable[[World, Plan], None]
+    acted: Callable[[Outcome], None]
+
+    def begin(self, world: World, plan: Plan) -> Plan:
+        self.decided(world, plan)
+        return super().begin(world, plan)
+
+    def tell(self, outcome: Outcome) -> None:
+        self.acted(outcome)
+        super().tell(outcome)
