@@ -10,7 +10,8 @@ from dataclasses import dataclass
 
 from bridge.model.reasons import State
 from bridge.model.text.times import moment
-from bridge.model.versions.labels import GOOD, ROLL, WOKEN
+from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WOKEN
+from bridge.model.versions.names import state_config_name
 from tests.model.bench import Bench
 from tests.support.fakes import Json
 from tests.support.fakes.cluster import ended
@@ -156,12 +157,22 @@ class Promises(Bench):
         return any(c.name == name and c.state == State.SYNCED for c in self.plan.conditions)
 
     def idle_cycles_write_nothing(self, seconds: int) -> None:
-        """I5: with and without what a process remembers."""
-        writes = len(self.swarm.writes)
+        """I5: with and without what a process remembers. A former trouble may be dropped."""
+        writes, state = len(self.swarm.writes), self.state_labels()
         self.seconds_pass(seconds)
         self.restart()
         self.seconds_pass(seconds)
-        assert self.swarm.writes[writes:] == []
+        written = self.swarm.writes[writes:]
+        dropped = state.keys() - self.state_labels().keys()
+        assert all(label.startswith(TROUBLE) for label in dropped), dropped
+        assert self.state_labels().items() <= state.items()
+        assert set(written) <= {f"config {state_config_name('default')}"}, written
+        assert len(written) <= len(dropped), written
+
+    def state_labels(self) -> dict[str, str]:
+        """Return the labels of the state config."""
+        config = self.swarm.config(state_config_name("default"))
+        return config["Spec"]["Labels"] if config else {}
 
 
 def ids(spec: Json | None) -> frozenset[str]:
