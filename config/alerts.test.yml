@@ -124,7 +124,7 @@ tests:
         secret: db
       exp_annotations:
         summary: db is overdue for rotation
-        description: Vault created the version in use longer ago than max_age allows.
+        description: The content in use is older than max_age allows.
         runbook_url: docs/how-to/runbook.md#vaultbridgerotationoverdue
   - eval_time: 38m
     alertname: VaultBridgeRotationOverdue

@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }} is overdue for rotation"
-          description: Vault created the version in use longer ago than max_age allows.
+          description: The content in use is older than max_age allows.
           runbook_url: docs/how-to/runbook.md#vaultbridgerotationoverdue
 
       # --- leases ---------------------------------------------------------------------------------

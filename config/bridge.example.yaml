@@ -74,7 +74,7 @@ retain:
 # defaults:                 # for all secrets; their own keys override these
 #   service: {uid: "1000", gid: "1000", mode: "0400"}
 #   lease: {grace: 1m}
-# max_age: 90d              # a version in use that is older is shown as overdue for rotation; absent: never
+# max_age: 90d              # content in use that is older is shown as overdue for rotation; absent: never
 # http:                     # absent: off. How the bridge is, for monitoring: docs/how-to/monitor.md
 #   listen: ":9180"         # this machine, or this container, alone; "0.0.0.0:9180" for all of its networks
 #   cert_file: /run/secrets/http_cert   # TLS; both files are read again when they change

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any, assert_never
 
-from bridge.apply.contents import Data, holds, likeness, store, stored_files
+from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
+from bridge.apply.dating import date_content
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import Remover
 from bridge.errors import (
@@ -48,7 +50,7 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import swapped
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import FILE, REMADE, SHAPE, WOKEN, origin_of
+from bridge.model.versions.labels import CONTENT, FILE, REMADE, SHAPE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
 from bridge.servers.label_writes import write_labels, write_state
@@ -220,7 +222,14 @@ class Applier:
         if action.former and holds(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
-        labels = {**action.labels, **held, **likeness(self._swarm, action, data)}
+        comparer = Comparer(self._swarm, data)
+        labels = {**action.labels, **held, **likeness(self._swarm, action, data, comparer)}
+        dates = date_content(self._vault, comparer, action, data)
+        if dates:
+            labels[CONTENT] = dates.write()
+        return replace(self._store(action, data, labels), content_dates=dates)
+
+    def _store(self, action: CreateSecret, data: Data, labels: dict[str, str]) -> Outcome:
         try:
             store(self._swarm, action, data, labels)
         except NameTaken:

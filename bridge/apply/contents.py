@@ -42,18 +42,37 @@ def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str,
     return action.files.get(version[0]) or {"": StoredFile(*version)}
 
 
-def likeness(swarm: Swarm, action: CreateSecret, data: Data) -> dict[str, str]:
+class Comparer:
+    """Compares the files of a new version with Docker secrets; the engine is asked once each."""
+
+    def __init__(self, swarm: Swarm, data: Data) -> None:
+        self._swarm = swarm
+        self._data = data
+        self._answers: dict[tuple[str, str], bool] = {}
+
+    def holds(self, stored: StoredFile, file: str) -> bool:
+        """Return whether a Docker secret has the bytes of a file of the new version."""
+        key = stored.id, file
+        if key not in self._answers:
+            self._answers[key] = False
+            with suppress(SwarmRefused, NotFound):  # it may be gone by now
+                self._answers[key] = self._swarm.holds(*stored, self._data[file])
+        return self._answers[key]
+
+
+def likeness(
+    swarm: Swarm, action: CreateSecret, data: Data, comparer: Comparer | None = None
+) -> dict[str, str]:
     """Return the labels that name what earlier versions have of the same bytes.
 
     So it is where another field of the path was changed.
     """
+    is_equal = (comparer or Comparer(swarm, data)).holds
 
-    def same(files: Mapping[str, StoredFile], wanted: Data) -> bool:
-        with suppress(SwarmRefused, NotFound):  # it may be gone by now
-            return holds(swarm, files, wanted)
-        return False
+    def same(files: Mapping[str, StoredFile]) -> bool:
+        return files.keys() == data.keys() and all(is_equal(files[file], file) for file in data)
 
-    whole = next((v[0] for v in action.earlier if same(stored_files(action, v), data)), "")
+    whole = next((v[0] for v in action.earlier if same(stored_files(action, v))), "")
     kept = (pair for version in action.keepable for pair in action.files[version].items())
-    unchanged = ",".join(at.id for file, at in kept if same({file: at}, {file: data[file]}))
+    unchanged = ",".join(at.id for file, at in kept if is_equal(at, file))
     return {label: ids for label, ids in ((SAME, whole), (UNCHANGED, unchanged)) if ids}

@@ -302,7 +302,13 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
         adopt_names=tuple(secret.adopt_names),
         mistake=lacking_field(kind, section, content),
+        rotates=_rotates(secret),
     )
+
+
+def _rotates(secret: Secret) -> tuple[tuple[str, bool], ...]:
+    files = secret.files or {}
+    return tuple((name, file.rotates) for name, file in files.items() if file.rotates is not None)
 
 
 def _tree(tree: Tree, document: schema.Document) -> DesiredTree:

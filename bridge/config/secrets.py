@@ -204,6 +204,10 @@ class File(Model):
     """As for a secret."""
     trailing_newline: Literal["keep", "strip", "add"] | None = None
     """Absent: that of the secret."""
+    rotates: bool | None = None
+    """Whether the file counts for the secret's age, which is that of its oldest file. Absent: it
+    does, unless the last word of its `field`, or without one of its name, is `user`, `username`,
+    `host`, `port` or `ca`."""
 
 
 class Secret(Model):
@@ -236,9 +240,10 @@ class Secret(Model):
     rollout: Order | None = None
     """The order of its services, in place of `rollout.canary` and `rollout.waves` of the top."""
     max_age: MaxAge | None = None
-    """How old the version in use may become, counted from when Vault made it; the bridge reports an
-    older one as overdue for rotation, and does nothing else. `never`: no limit. Absent: the
-    `max_age` of the top."""
+    """How old the content in use may become, counted from the earliest version known to have had
+    it: a version that repeats a value does not restart the age. With `json` or `dotenv`, a change
+    of any field does. The bridge reports older content as overdue for rotation, and neither rolls
+    nor holds anything for it. `never`: no limit. Absent: the `max_age` of the top."""
     stack_keys: dict[Text, list[Text]] = {}
     """For `render`: the keys that stacks have for it below their `secrets`, where these are not its
     name, as in `{blog: [token]}`. `config convert` writes this."""

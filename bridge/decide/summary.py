@@ -14,7 +14,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
-from bridge.decide.versions.overdue import Age, age_of, created_at, oldest_running
+from bridge.decide.versions.overdue import Age, age_of, oldest_running, running_content_created
 from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import AskedBy
@@ -210,7 +210,7 @@ def condition_of(
         running_version=running.version if running else None,
         versions=tuple(dict.fromkeys(mirror.identity.version for mirror in reversed(mirrors))),
         services=tuple(services),
-        created=_created(running),
+        created=running_content_created(mirrors, world, target.secret.ageless_files),
         unused=() if state == State.DEGRADED else _unused(mirrors, services),
         rotation=_rotation(target, known.instance),
         kind=target.secret.kind,
@@ -283,10 +283,6 @@ def _worst(target: Target, services: list[ServiceCondition]) -> tuple[State, Rea
     return State.SYNCED, Reason.UP_TO_DATE, ""
 
 
-def _created(running: Identity | None) -> float | None:
-    return created_at(running) if running else None
-
-
 def unmapped(known: Context) -> list[Condition]:
     """Return the names that we mirrored and that the configuration no longer has; they are kept."""
     found = sorted(known.unmapped.items())
@@ -313,7 +309,7 @@ def _unmapped(name: str, mirrors: Sequence[SecretVersion], known: Context) -> Co
         vault_version=None,
         running_version=running.version if running else None,
         versions=tuple(sorted(mirror.identity.version for mirror in mirrors)),
-        created=_created(running),
+        created=running_content_created(mirrors, known.world),
     )
 
 

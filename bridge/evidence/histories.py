@@ -39,6 +39,9 @@ class Rotation:
         adopted: Whether it is a hand-made secret that was adopted, which rolls no service.
         rolled: When the first service was rolled to it; None if the records show none.
         converged: Whether any service has converged on it.
+        content_created: When its content was first written, if a record dates that.
+        oldest_file: The file that has this date; None for a secret without ``files``.
+        unchanged: Whether services had content as young before it, so that it is no rotation.
     """
 
     name: str
@@ -56,12 +59,16 @@ class Rotation:
     adopted: bool = False
     rolled: float | None = None
     converged: bool = False
+    content_created: float | None = None
+    oldest_file: str | None = None
+    unchanged: bool = False
 
     def take(self, record: Record, at: float) -> None:
         """Add a record that belongs to it."""
         act, service, asked = record.get("act"), str(record.get("service", "")), _asked_by(record)
         self.asked_by = self.asked_by or asked
         self._take_origin(record, at)
+        self._take_content(record)
         if record.get("outcome") in {"failed", "refused", "unknown"}:
             self.failures.append((at, service, str(record.get("message", ""))))
         elif act in _TROUBLE and asked.get("kind") == "operator":
@@ -81,6 +88,19 @@ class Rotation:
             self.adopted = self.adopted or done
         elif act in _MADE and self.began is None:
             self.began = at
+
+    def _take_content(self, record: Record) -> None:
+        created = known_moment(str(record.get("content_created", "")))
+        if created is None:
+            return
+        self.content_created = created
+        self.oldest_file = str(record.get("oldest_file", "")) or None
+        self.unchanged = record.get("unchanged") is True
+
+    @property
+    def ages_from(self) -> float | None:
+        """The time from which its age counts; None if no record shows it."""
+        return self.content_created or self.created
 
     @property
     def start(self) -> float | None:
@@ -161,26 +181,29 @@ class History:
     forgotten: float | None = None
 
     def age_before(self, number: int) -> float | None:
-        """Return how old the version in use had become when the next one was good everywhere.
+        """Return how old the content in use had become when the next one was good everywhere.
 
         Args:
             number: Place of the next one. None is returned where the records do not show both.
         """
         rotation = self.rotations[number]
         former = self._of(min(rotation.formers, default=0), number)
-        if former is None or former.created is None or rotation.good is None:
+        if former is None or former.ages_from is None or rotation.good is None:
             return None
-        return rotation.good - former.created
+        return rotation.good - former.ages_from
 
     @property
     def oldest(self) -> Rotation:
-        """The oldest version in use at the end; where none is known, the newest one."""
+        """The version with the oldest content in use at the end; else the newest one."""
         if not self.in_use:
             made = (r for r in reversed(self.rotations) if r.start is not None and not r.failed)
             return next(made, self.rotations[-1])
-        version = min(self.in_use)
-        unrecorded = Rotation(name="", secret=self.secret, version=version)
-        return self._of(version, len(self.rotations)) or unrecorded
+        used: list[Rotation] = []
+        for version in sorted(self.in_use):
+            unrecorded = Rotation(name="", secret=self.secret, version=version)
+            used.append(self._of(version, len(self.rotations)) or unrecorded)
+        # An unknown age may be any, so it comes first.
+        return min(used, key=lambda rotation: rotation.ages_from or 0.0)
 
     def _of(self, version: int, before: int) -> Rotation | None:
         """Return the last rotation of a version before a place; a new path repeats numbers."""

@@ -116,6 +116,7 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
             rotation=fact.rotation,
             docker_secret=fact.docker_secret,
             created=_created(action) if done else "",
+            **_content(outcome, world.swarm),
             asked_by=_asked_by(action, fact, mirrors, world),
             approved_by=_approved_by(fact, mirrors, world) if event == Event.ROLLING else None,
             tasks=tasks_of(fact.service, mirrors, world.swarm) if _tells_tasks(action) else None,
@@ -276,6 +277,23 @@ def _created(action: Action) -> str:
     if isinstance(action, CreateSecret):
         return action.identity.created
     return action.adopts.created if isinstance(action, Annotate) and action.adopts else ""
+
+
+def _content(outcome: Outcome, view: SwarmView) -> dict[str, object]:
+    """Return the fields that date a version's content; none if it is as old as the version."""
+    action, dates = outcome.action, outcome.content_dates
+    if isinstance(action, Annotate):
+        dates = action.content_dates
+        version = view.mirror_by_id.get(action.secret_id)
+        if version and action.transition == Event.GOOD:
+            dates = version.dated  # a create whose answer was lost has no record of them
+    if dates is None or outcome.result != Result.DONE:
+        return {}
+    return {
+        "content_created": dates.created,
+        "oldest_file": dates.oldest,
+        "unchanged": dates.unchanged or None,
+    }
 
 
 def by_wish(wish: OperatorRequest) -> Mapping[str, object]:

@@ -31,6 +31,8 @@ COLUMNS = (
     "asked_by",
     "bridge",
     "message",
+    "content_created",
+    "unchanged",
 )
 """The columns of CSV."""
 
@@ -41,6 +43,10 @@ SHORT = ("seq", "at", "act", "secret", "version", "former", "service", "asked_by
 def row_of(record: Record, columns: Sequence[str] = COLUMNS) -> list[str]:
     """Return a record as a row of texts."""
     found = {**record, "asked_by": who(record.get("asked_by"))}
+    if record.get("unchanged") is True:
+        found["unchanged"] = "true"
+        if "unchanged" not in columns:
+            found["act"] = f"{record.get('act')} (unchanged)"  # the table has no room for a column
     return [str(found.get(column, "")) for column in columns]
 
 
@@ -131,8 +137,8 @@ class Report:
 def page_of(report: Report) -> str:
     """Return a page in Markdown.
 
-    As in ``status``, the age of a version counts from when Vault created it, also before the
-    period.
+    As in ``status``, the age of a version counts from when its content was first written, also
+    before the period.
     """
     return "\n".join(_page(report)) + "\n"
 
@@ -178,7 +184,8 @@ def _summary(report: Report, histories: Sequence[History], inside: set[str]) -> 
     """Yield the totals, and the secrets that an auditor has to look at."""
     found = [history for history in histories if history.rotations]
     counted = {h.secret: _counted(h, inside, report) for h in found}
-    rotations = [rotation for own in counted.values() for rotation in own]
+    versions = [rotation for own in counted.values() for rotation in own]
+    rotations = [rotation for rotation in versions if not rotation.unchanged]
     outcomes = Counter(map(_result, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     secrets = counted.keys() | report.limits.keys()
@@ -189,6 +196,8 @@ def _summary(report: Report, histories: Sequence[History], inside: set[str]) -> 
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
+    if unchanged := len(versions) - len(rotations):
+        yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
     rotated = {rotation.secret for rotation in rotations if rotation.good is not None}
     yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
     yield from _against_policy(report, found, secrets)
@@ -215,7 +224,7 @@ def _ages(history: History, report: Report) -> Iterator[float | None]:
         if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
             yield history.age_before(number)
     if history.unused is None and history.forgotten is None:
-        created = history.oldest.created
+        created = history.oldest.ages_from
         yield None if created is None else report.end - created
         if not history.in_use and not history.oldest.adopted:
             yield None  # services may have a version from before the records
@@ -272,8 +281,9 @@ def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]
     yield f"## {markdown(history.secret)}"
     yield ""
     policy = _policy(history.secret, report.limits)
-    count = len(_counted(history, inside, report))
-    yield f"{policy} {count} rotations.{_at_the_end(history, limit, report.end)}"
+    counted = _counted(history, inside, report)
+    count = len(counted)
+    yield f"{policy} {_totals(counted)}.{_at_the_end(history, limit, report.end)}"
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
         if rotation.start is None:
@@ -304,6 +314,12 @@ def _secret(history: History, inside: set[str], report: Report) -> Iterator[str]
     yield from _listed("Failures, and how they ended:", _failures(history, shown))
 
 
+def _totals(counted: Sequence[Rotation]) -> str:
+    unchanged = sum(rotation.unchanged for rotation in counted)
+    words = f"{len(counted) - unchanged} rotations"
+    return f"{words}, and {unchanged} versions with unchanged content" if unchanged else words
+
+
 def _at_the_end(history: History, limit: float | None, end: float) -> str:
     """Return how old the version in use is at the end of the period, compared with ``max_age``.
 
@@ -316,10 +332,17 @@ def _at_the_end(history: History, limit: float | None, end: float) -> str:
     oldest = history.oldest
     which = "oldest version in use" if history.in_use else "newest version"
     words = f" At {_time(end)} the {which} is {oldest.version}"
-    if oldest.created is None:
+    if oldest.ages_from is None:
         return f"{words}; the records do not show when Vault created it."
-    age = _age(max(0.0, end - oldest.created), limit)
+    age = _age(max(0.0, end - oldest.ages_from), limit)
+    if oldest.ages_from != oldest.created:
+        return f"{words}, with content of {_content_date(oldest)}: {age}."
     return f"{words}, created {_time(oldest.created)}: {age}."
+
+
+def _content_date(rotation: Rotation) -> str:
+    file = f" (file {markdown(rotation.oldest_file)})" if rotation.oldest_file else ""
+    return f"{_time(rotation.ages_from)}{file}"
 
 
 def _listed(title: str, items: Iterable[str]) -> list[str]:
@@ -395,7 +418,12 @@ def _span(seconds: float) -> str:
 def _outcome(rotation: Rotation) -> str:
     """Return how a rotation ended: whether it was good or failed, then what an operator did."""
     after = ", after failures" if rotation.good is not None and rotation.failed_first else ""
-    return f"{_result(rotation)}{after}{_by_operator(rotation)}"
+    result = _result(rotation)
+    if rotation.unchanged:
+        # Only a rotation can be good; any other result of its rollout still matters.
+        rollout = "" if rotation.good is not None else f", {result}"
+        result = f"unchanged since {_content_date(rotation)}{rollout}"
+    return f"{result}{after}{_by_operator(rotation)}"
 
 
 def _result(rotation: Rotation) -> str:

@@ -38,6 +38,7 @@ class Reason(StrEnum):
     DRIFTED = "Drifted"
     FIELDS_CHANGED = "FieldsChanged"
     CONTENT_CHANGED = "ContentChanged"
+    CONTENT_DATED = "ContentDated"
     OVERDUE = "Overdue"
     NO_BRIDGE = "NoBridge"
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.versions.content_age import date_notes, with_earlier_content
 from bridge.decide.versions.prune import stray_removals
 from bridge.decide.versions.target import Target, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, NoteState
@@ -57,7 +58,7 @@ def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) 
         targets: With what is decided about leased credentials.
         frozen: Whether much is gone in Vault at once.
     """
-    unlimited = tuple(_as_configured(target, known) for target in targets)
+    unlimited = tuple(with_earlier_content(_as_configured(t, known), known) for t in targets)
     if known.swarm.unread:
         unlimited = tuple(with_unread(target, known.swarm) for target in unlimited)
     chosen = tuple(_after_failure(target, known) for target in unlimited)
@@ -66,7 +67,7 @@ def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) 
     held = {target.secret.name for target in chosen if target.hold and not target.create}
     strays = (r for r in stray_removals(known.instance, known.swarm) if r.secret not in held)  # I9
     decision = Decision(
-        chains=(*one_by_one(*strays), *_creations(chosen, known)),
+        chains=(*one_by_one(*strays, *date_notes(chosen, known.world)), *_creations(chosen, known)),
         holds=(*([missing] if missing else []), *holds, *not_understood(known.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )

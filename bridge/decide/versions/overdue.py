@@ -1,27 +1,30 @@
-"""Is a secret overdue for rotation: is the version in use older than ``max_age`` allows?
+"""Is a secret overdue for rotation: is the content in use older than ``max_age`` allows?
 
-Its age counts from when Vault made the version. In use is the oldest version that a live task
-holds; of a secret that no task holds, it is the newest mirrored one. A newer version in Vault does
-not help as long as tasks hold the former one. Nothing is held up, rolled or ended for it.
+``content_age`` says how old the content of each version is. In use is the oldest content that a
+live task holds; of a secret that no task holds, that of the newest mirrored version. A newer value
+in Vault does not help as long as tasks hold the former one. Nothing is held up, rolled or ended
+for it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.versions.content_age import content_dates
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
+from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import duration_text, instant, timestamp
+from bridge.model.text.times import duration_text, instant, moment, timestamp
 from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, slots=True)
 class Age:
-    """How old the version in use of a secret may become.
+    """How old the content in use of a secret may become.
 
     Attributes:
         overdue_at: When it is overdue for rotation, seconds since the epoch.
@@ -37,25 +40,72 @@ def age_of(target: Target, world: World, now: float) -> Age | None:
     limit = target.secret.max_age
     if limit is None:
         return None
-    used = _oldest_live(target.own, world) or (target.usable and target.usable.identity)
-    if not used:
+    dates = content_dates(target.own, world, target.secret.ageless_files)
+    used = _with_oldest_content(target.own, dates, world) or target.usable
+    if used is None:
         return None
-    at = created_at(used) + limit
+    content = dates[used.id]
+    at = moment(content.created) + limit
     if at > now:
         return Age(at, None)
-    name = target.secret.name
-    made = timestamp(created_at(used))
-    words = f"v{used.version} in use is of {made}, older than `max_age: {duration_text(limit)}`"
-    words = f"{words}; {_remedy(target, used)}"
-    return Age(at, Hold(secret=name, reason=Reason.OVERDUE, message=words))
+    made = timestamp(moment(content.created))
+    subject = _subject(used, content)
+    words = f"{subject} in use is of {made}, older than `max_age: {duration_text(limit)}`"
+    words = f"{words}; {_remedy(target, used, dates, now - limit)}"
+    return Age(at, Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=words))
 
 
-def _remedy(target: Target, used: Identity) -> str:
-    if target.vault_version is not None and target.vault_version > used.version:
+def _subject(version: SecretVersion, content: ContentDates) -> str:
+    name = f"v{version.identity.version}"
+    if not content.is_older_than(version.identity.created):
+        return name
+    if content.oldest:
+        return f"the file {content.oldest} of {name}"
+    return f"the content of {name}"
+
+
+def _remedy(
+    target: Target, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
+) -> str:
+    """Return the step that ends it.
+
+    Args:
+        too_old: Content of this time or before is overdue.
+    """
+    current = next((v for v in target.mirrors if v.identity == target.current), used)
+    content = dates[current.id]
+    repeated = content.is_older_than(current.identity.created)
+    newer = target.vault_version is not None and target.vault_version > used.identity.version
+    is_current = current.identity.version == target.vault_version
+    no_help = is_current and repeated and moment(content.created) <= too_old
+    if newer and not no_help:
         return f"this clears as soon as every task has v{target.vault_version}"
     if target.secret.leased:
         return f"`vault-bridge rotate {target.secret.name}` makes another credential"
+    if repeated and content.oldest:
+        return "write a new value in Vault, or give a file that nobody rotates `rotates: false`"
+    if repeated:
+        return "write a new value in Vault"
     return "write a new version in Vault"
+
+
+def running_content_created(
+    versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
+) -> float | None:
+    """Return the time of the oldest content that a live task has; None if no task runs with any."""
+    if oldest_running(versions, world) is None:
+        return None
+    dates = content_dates(versions, world, ageless)
+    used = _with_oldest_content(versions, dates, world)
+    return moment(dates[used.id].created) if used else None
+
+
+def _with_oldest_content(
+    versions: Iterable[SecretVersion], dates: Mapping[str, ContentDates], world: World
+) -> SecretVersion | None:
+    """Return the live version with the oldest content; after a rollback in Vault, a later one."""
+    live = (version for version in versions if version.id in world.swarm.live_ids)
+    return min(live, key=lambda v: (instant(dates[v.id].created), v.order), default=None)
 
 
 def oldest_running(mirrors: Iterable[SecretVersion], world: World) -> Identity | None:

@@ -215,6 +215,15 @@ class LeaseRules:
     overlap_max: float = 86400.0
 
 
+_NO_CREDENTIALS = frozenset(("user", "username", "host", "port", "ca"))
+
+
+def _may_be_a_credential(name: str) -> bool:
+    """Judge a field or file by the last word of its name, as in ``db_user``."""
+    last_word = name.lower().replace("-", "_").replace(".", "_").rpartition("_")[2]
+    return last_word not in _NO_CREDENTIALS
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class DesiredSecret:
     """One secret of the configuration: its versions become Docker secrets ``name_v1``, ``name_v2``.
@@ -224,12 +233,13 @@ class DesiredSecret:
         content: How a version becomes the value of a Docker secret.
         services: The services that get it.
         lease: When its credential is replaced; for leased ones only.
-        max_age: Seconds after which a version in use is overdue for rotation; None for never.
+        max_age: Seconds after which content in use is overdue for rotation; None for never.
         waves: The waves of its services; None for those of ``Rollout``.
         precheck: The database that each new credential has to log in to before services have it.
         stack_keys: Pairs of a stack and a key by which its files refer to the secret.
         adopt_names: Its hand-made Docker secrets besides ``name`` and ``name_vN``.
         mistake: Why no credential would have what its files ask for; empty if one may.
+        rotates: The files for which the configuration says whether their age counts.
     """
 
     name: str
@@ -244,6 +254,18 @@ class DesiredSecret:
     stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     adopt_names: tuple[str, ...] = field(default=(), repr=False)
     mistake: str = field(default="", repr=False)
+    # It changes no plan, so it is no part of the digest either.
+    rotates: tuple[tuple[str, bool], ...] = field(default=(), repr=False)
+
+    @property
+    def ageless_files(self) -> frozenset[str]:
+        """The files whose age does not count, since nobody rotates them."""
+        configured = dict(self.rotates)
+        return frozenset(
+            file
+            for file, content in self.content.files
+            if not configured.get(file, _may_be_a_credential(content.field or file))
+        )
 
     @property
     def names(self) -> dict[str, str]:

@@ -13,6 +13,7 @@ from bridge.model.configuration.desired import Content
 from bridge.model.configuration.probe import Precheck
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import By, RollRecord
 from bridge.model.stored.requests import OperatorRequest
@@ -20,6 +21,7 @@ from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
 from bridge.model.text.times import moment
 from bridge.model.versions.labels import (
+    CONTENT,
     END_ASKED,
     GOOD,
     ROLL,
@@ -28,6 +30,25 @@ from bridge.model.versions.labels import (
     read_by_name,
 )
 from bridge.model.versions.source import Identity, Source
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class EarlierContent:
+    """The earlier versions from which a new one may inherit its age.
+
+    Attributes:
+        dates: The dates of the mirrored versions, by id.
+        in_vault: Versions to read from Vault and compare, the oldest first.
+        recreated: The dates that ``resync`` keeps, whatever the bytes.
+        newest_good: The time of the youngest content that was good, RFC 3339.
+        ageless: The files whose age does not count.
+    """
+
+    dates: Mapping[str, ContentDates] = field(default_factory=dict)
+    in_vault: tuple[Identity, ...] = ()
+    recreated: ContentDates | None = None
+    newest_good: str | None = None
+    ageless: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -56,6 +77,7 @@ class CreateSecret:
     earlier: tuple[tuple[str, str], ...] = ()
     files: Mapping[str, Mapping[str, StoredFile]] = field(default_factory=dict)
     keepable: tuple[str, ...] = ()
+    earlier_content: EarlierContent = field(default_factory=EarlierContent)
 
     @property
     def summary(self) -> str:
@@ -160,6 +182,7 @@ _TRANSITIONS = {
     Reason.WISH_REFUSED: Event.WISH_REFUSED,
     Reason.WISHED: Event.WISH_DONE,
     Reason.ADOPTED: Event.ADOPTED,
+    Reason.CONTENT_DATED: Event.CONTENT_DATED,
 }
 
 
@@ -241,6 +264,11 @@ class Annotate:
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
         done = (r for r in records if r.done and moment(r.at) and not r.skipped)
         return [max(0.0, moment(r.done) - moment(r.at)) for r in done]
+
+    @property
+    def content_dates(self) -> ContentDates | None:
+        """The dates that it gives the version's content."""
+        return ContentDates.read(self.put[CONTENT]) if CONTENT in self.put else None
 
     @property
     def adopts(self) -> Identity | None:

@@ -100,8 +100,8 @@ class Condition:
             answer.
         running_version: The oldest version that a live task has; None where no task runs with any.
         versions: Mirrored versions, oldest first.
-        created: When Vault made the running version, seconds since the epoch.
-        overdue_at: When the version in use gets older than ``max_age`` allows, seconds since
+        created: When the oldest content that a task has was first written, seconds since the epoch.
+        overdue_at: When the content in use gets older than ``max_age`` allows, seconds since
             the epoch; None where it has none.
         overdue: Whether that time has come.
         unused: Mirrored versions that no service and no task refers to any more, oldest first.

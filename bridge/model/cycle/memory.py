@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
+from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.versions.source import Identity
 
@@ -175,6 +176,7 @@ class Outcome:
         verdict: The verdict on the content, where that was refused.
         reason: Why it failed; ``TRYING_AGAIN`` where no more is known.
         set_aside: Why ``precheck`` has set a new credential aside; empty if it has not.
+        content_dates: The dates with which a version was created; None if all its content is new.
     """
 
     action: Action
@@ -183,3 +185,4 @@ class Outcome:
     verdict: Verdict | None = None
     reason: Reason = Reason.TRYING_AGAIN
     set_aside: str = field(default="", kw_only=True)
+    content_dates: ContentDates | None = field(default=None, kw_only=True)

@@ -22,6 +22,7 @@ class Event(StrEnum):
     STRAY_REMOVED = "stray_removed"
     UNUSED = "unused"
     ADOPTED = "adopted"
+    CONTENT_DATED = "content_dated"
 
     # Services are rolled
     ROLLING = "rolling"
@@ -149,6 +150,9 @@ EVENTS: Mapping[Event, About] = {
     Event.ADOPTED: About(
         "info", "a Docker secret that was made by hand is managed from now on", _VERSION
     ),
+    Event.CONTENT_DATED: About(
+        "info", "the date from which the age of a mirrored version counts is corrected", _VERSION
+    ),
     Event.ROLLING: About("info", "a service is updated from `former` to `version`", _ROLL),
     Event.ROLLING_BACK: About(
         "warning",
@@ -238,7 +242,7 @@ EVENTS: Mapping[Event, About] = {
     ),
     Event.OVERDUE: About(
         "warning",
-        "a version is older than `max_age`; one line with `count` where more than five are",
+        "content in use is older than `max_age`; one line with `count` where more than five are",
         ("reason", "message"),
     ),
     Event.STARTED: About("info", "the service starts", ("program_version", "secrets")),

@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakValueDictionary
 
+from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
@@ -23,6 +24,7 @@ from bridge.model.versions.labels import (
     ASIDE,
     ASKED,
     BLOCKED,
+    CONTENT,
     END_ASKED,
     FAILED,
     FILE,
@@ -75,6 +77,7 @@ class SecretVersion:
         parts: The Docker secrets of its other files, by file.
         unchanged: Ids of Docker secrets of earlier versions that services may keep in its place,
             since they have the bytes of the same file of this one (``rollout.on_unchanged``).
+        dated: The dates of its content, if a label has them: see ``content_dates``.
         read_from: What it was read from, where it was.
         order: The sort key: the identity's, then which copy of the version it is.
         rotation: Name of the rotation to its version: see ``rotation_of``.
@@ -107,6 +110,7 @@ class SecretVersion:
     file: str = ""
     parts: Mapping[str, StoredFile] = field(default_factory=dict)
     unchanged: frozenset[str] = frozenset()
+    dated: ContentDates | None = None
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
@@ -123,6 +127,12 @@ class SecretVersion:
     def files(self) -> dict[str, StoredFile]:
         """All its Docker secrets, by file."""
         return {self.file: StoredFile(self.id, self.docker_name), **self.parts}
+
+    @property
+    def content_dates(self) -> ContentDates:
+        """The dates of its content; without the label, each file is as old as the version."""
+        files = (self.file, *self.parts)
+        return self.dated or ContentDates(dict.fromkeys(files, self.identity.created), self.file)
 
     @property
     def lease_role(self) -> Source | None:
@@ -404,5 +414,6 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         file=labels.get(FILE, ""),
         parts=read_parts(labels) if FILE in labels else _NONE,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _NOBODY,
+        dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
         read_from=secret,
     )

@@ -147,17 +147,17 @@ RUNNING_VERSION = _leader(
 )
 CREATED = _leader(
     "secret_created_timestamp_seconds",
-    "When Vault made the version that runs, in Unix time.",
+    "When the oldest content that runs was first written, in Unix time.",
     "secret",
 )
 OVERDUE = _leader(
     "secret_overdue",
-    "1 where the version in use is older than max_age allows, since Vault created it.",
+    "1 where the content in use is older than max_age allows.",
     "secret",
 )
 OVERDUE_AT = _leader(
     "secret_overdue_timestamp_seconds",
-    "When the version in use becomes older than max_age allows, in Unix time.",
+    "When the content in use becomes older than max_age allows, in Unix time.",
     "secret",
 )
 LAG = _leader(

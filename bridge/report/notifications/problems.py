@@ -169,7 +169,7 @@ def _of_holds(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, s
 def _of_age(condition: Condition) -> Iterator[tuple[Problem, str]]:
     if condition.overdue:
         known = condition.message if condition.reason == Reason.OVERDUE else ""
-        words = known or "the version in use is older than `max_age`"
+        words = known or "the content in use is older than `max_age`"
         yield Problem(Place(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE), words
 
 
@@ -229,5 +229,7 @@ def _happening(outcome: Outcome, world: World, instance: str) -> Happening | Non
     before = next(former, None)
     if new is None or before is None:
         return None  # the first version replaces nothing
+    if new.content_dates.unchanged or new.identity == before.identity:
+        return None  # neither a repeated value nor `resync` is a rotation
     words = f"v{before.identity.version} was replaced by v{new.identity.version}"
     return Happening(Topic.ROTATED, action.secret, Reason.CONVERGED, words)

@@ -66,6 +66,7 @@ def _rotation(mirror: SecretVersion, both: Span | None, by: str) -> Rotation:
         ended=history.ended,
         both=both,
         aside=mirror.quarantined,
+        unchanged=mirror.content_dates.unchanged,
     )
 
 

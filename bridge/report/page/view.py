@@ -102,6 +102,7 @@ class Rotation:
         ended: When nothing used it any more, or its credential ended.
         both: When this version and the one before were both valid, or both in use.
         aside: Whether it is set aside, for all services or for one.
+        unchanged: Whether its content is not new, so that it is no rotation.
     """
 
     version: int
@@ -114,6 +115,7 @@ class Rotation:
     ended: float | None
     both: Span | None
     aside: bool
+    unchanged: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -221,8 +223,8 @@ class Row:
         is_current: Whether every service is known to be on Vault's current version; None if that
             version is not known.
         vault_version: None if Vault gave no answer.
-        created: When Vault created the running version.
-        overdue: Whether the running version is older than ``max_age`` allows.
+        created: When the running content was first written.
+        overdue: Whether the running content is older than ``max_age`` allows.
         lease: What is left of the running version's credential; None if it has none.
         quiet: Whether its reason needs no message: all is well, or a banner shows it.
         moved: Tasks on the new version, and how many shall be; None if nothing is rolled.

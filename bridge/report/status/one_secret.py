@@ -83,7 +83,7 @@ def _versions(mirrors: Sequence[SecretVersion], swarm: SwarmView, now: float) ->
             "\n".join(file.name for file in mirror.files.values()),
             mirror.identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(mirror.created, now)} ago",
-            standing(mirror),
+            standing(mirror) + (", unchanged" if mirror.content_dates.unchanged else ""),
             ", ".join(_users(mirror, swarm)) or "-",
         )
     return table
@@ -161,6 +161,8 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
                 "version": mirror.identity.version,
                 "docker_secret": mirror.docker_name,
                 "created": mirror.identity.created,
+                "content_created": mirror.content_dates.created,
+                "unchanged": mirror.content_dates.unchanged,
                 "standing": standing(mirror),
                 "good": mirror.good or None,
                 "services": sorted(

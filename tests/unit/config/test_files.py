@@ -61,3 +61,15 @@ def test_a_plan_file_knows_of_changed_files(tmp_path, change):
     secret = {"kv": KV, "files": FILES, "services": {"api": {"file": "user"}}}
     digests = {loaded(tmp_path, each).desired.digest for each in (secret, secret | change)}
     assert len(digests) == 2
+
+
+def test_a_file_counts_for_the_age_by_its_field_unless_rotates_is_given(tmp_path):
+    files = {
+        "login": {"field": "DB_USER"},
+        "host": {"template": "{{ name }}"},
+        "app_user": {"field": "user_password"},
+        "port": {"field": "port", "rotates": True},
+        "schema": {"field": "schema", "rotates": False},
+    }
+    (secret,) = loaded(tmp_path, {"kv": KV, "files": files}).desired.secrets
+    assert secret.ageless_files == {"login", "host", "schema"}

@@ -1,0 +1,91 @@
+"""Dates the content of a new version, by comparing each file with those of earlier versions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bridge.apply.contents import Comparer, Data
+from bridge.errors import ContentRefused, VaultError, VaultRefused
+from bridge.model.content.payload import render
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.docker_secret import StoredFile
+from bridge.model.text.times import instant
+from bridge.model.versions.labels import REMADE
+from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
+
+
+def date_content(
+    vault: Vault, comparer: Comparer, action: CreateSecret, data: Data
+) -> ContentDates | None:
+    """Return the dates of a new version; None if all its files are new."""
+    earlier, created = action.earlier_content, action.identity.created
+    times: dict[str, str] = {}
+    for file in data:
+        if time := _time_in_swarm(comparer, action, file):
+            times[file] = time
+    for file, time in (*_times_in_vault(vault, action, data), *_times_kept(action, data)):
+        times[file] = min(times.get(file, time), time, key=instant)
+    # A recreated version always gets dates: in the evidence they replace those of its first copy.
+    if not times and REMADE not in action.labels:
+        return None
+    files = {file: min(times.get(file, created), created, key=instant) for file in data}
+    dates = ContentDates.of(files, earlier.ageless)
+    return replace(dates, unchanged=_is_unchanged(action, dates))
+
+
+def _is_unchanged(action: CreateSecret, dates: ContentDates) -> bool:
+    earlier = action.earlier_content
+    if not dates.is_older_than(action.identity.created):
+        return False
+    if earlier.recreated:
+        return earlier.recreated.unchanged
+    if earlier.newest_good is None:
+        return False  # no service has had any content yet
+    return instant(dates.created) <= instant(earlier.newest_good)
+
+
+def _time_in_swarm(comparer: Comparer, action: CreateSecret, file: str) -> str | None:
+    """Return the time of the oldest Docker secret with the bytes of a file."""
+    candidates: list[tuple[str, StoredFile]] = []
+    for version_id, dates in action.earlier_content.dates.items():
+        files = action.files[version_id]
+        # A version without this file may have its bytes under another name.
+        names = [file] if file in files else list(files)
+        candidates += [(dates.files.get(name, dates.created), files[name]) for name in names]
+    candidates.sort(key=lambda candidate: instant(candidate[0]))
+    return next((time for time, stored in candidates if comparer.holds(stored, file)), None)
+
+
+def _times_in_vault(vault: Vault, action: CreateSecret, data: Data) -> Iterator[tuple[str, str]]:
+    """Yield each file with the time of the oldest version in Vault that gives the same bytes."""
+    undated = action.content.by_file
+    for identity in action.earlier_content.in_vault:
+        try:
+            fields = kind_of(identity.source).read_version(vault, identity)
+        except VaultRefused:
+            continue  # deleted since it was listed
+        except VaultError:
+            return  # an age must never hold up a rotation
+        if fields is None:
+            return  # the path was begun anew
+        for file, content in list(undated.items()):
+            try:
+                value = render(fields, content)
+            except ContentRefused:
+                continue  # that version had other fields
+            if value.reveal() == data[file].reveal():
+                del undated[file]
+                yield file, identity.created
+        if not undated:
+            return
+
+
+def _times_kept(action: CreateSecret, data: Data) -> Iterator[tuple[str, str]]:
+    """Yield each file with the time that it had before ``resync``."""
+    recreated = action.earlier_content.recreated
+    if recreated:
+        for file in data:
+            yield file, recreated.files.get(file, recreated.created)

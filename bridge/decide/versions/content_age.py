@@ -1,0 +1,213 @@
+"""How old is the content of each version?
+
+Content is as old as the earliest version that is known to have had the same bytes. A new version
+is compared with earlier ones when it is created, and keeps the result in a label. The label is
+written afterwards for adopted versions, for those of a release without it, and when the
+configuration changes which files count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from bridge.decide.context import Context
+from bridge.decide.versions.target import Target
+from bridge.model.configuration.desired import Format
+from bridge.model.cycle.actions import Annotate, CreateSecret, EarlierContent
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import instant, moment, timestamp
+from bridge.model.versions.documents import KvDocument, Unreadable
+from bridge.model.versions.labels import CONTENT
+from bridge.model.versions.source import Identity, made_by_hand
+
+MOST_READS = 10
+"""Most earlier versions that are read to date a new one; so many does Vault keep by default."""
+
+
+def content_dates(
+    versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
+) -> dict[str, ContentDates]:
+    """Return the dates of the versions of one secret, by id.
+
+    Args:
+        ageless: The files that do not count; None for a secret that is not configured any more.
+    """
+    if not any(map(_may_have_older_content, versions)):
+        return {version.id: version.content_dates for version in versions}
+    times = _times_of_files(versions, world)
+    dates: dict[str, ContentDates] = {}
+    newest_good: str | None = None
+    for version in sorted(versions, key=lambda each: (instant(each.identity.created), each.remade)):
+        files = {file: times[stored.id] for file, stored in version.files.items()}
+        own = ContentDates.of(files, ageless or ())
+        if ageless is None and version.content_dates.oldest in files:
+            own = ContentDates(files, version.content_dates.oldest)
+        if _has_lost_its_equal(version, times) and own.is_older_than(version.identity.created):
+            # Its pruned equal counts as good, as it does for the status in Vault.
+            newest_good = newest_good or own.created
+        dates[version.id] = replace(own, unchanged=_is_unchanged(version, own, newest_good))
+        if version.good:
+            newest_good = max(newest_good or own.created, own.created, key=instant)
+    return dates
+
+
+def _may_have_older_content(version: SecretVersion) -> bool:
+    return bool(version.dated or version.same or version.unchanged or version.adopted)
+
+
+def _is_unchanged(version: SecretVersion, dates: ContentDates, newest_good: str | None) -> bool:
+    """Return whether a version brings services no younger content than they had before.
+
+    Args:
+        newest_good: The time of the youngest content among the earlier good versions.
+    """
+    if not dates.is_older_than(version.identity.created):
+        return False
+    stored = version.dated
+    if stored and stored.unchanged and not stored.is_older_than(dates.created):
+        return True  # the good version that showed it may be pruned by now
+    if version.remade and stored and stored.created == dates.created:
+        return False  # `resync` kept the verdict, and the good first copy is no earlier version
+    if newest_good is None:
+        return False  # no service is known to have had any content before
+    return instant(dates.created) <= instant(newest_good)
+
+
+def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str, str]:
+    """Return when the bytes of each Docker secret were first written, by its id."""
+    times: dict[str, str] = {}
+    for version in versions:
+        for file, stored in version.files.items():
+            times[stored.id] = _own_time(version, file)
+    equals: dict[str, list[str]] = {}
+    for one, other in _equal_files(versions):
+        equals.setdefault(one, []).append(other)
+        equals.setdefault(other, []).append(one)
+    for version in versions:
+        if _has_lost_its_equal(version, times) and (before := _previous_time(version, world)):
+            times |= {stored.id: before for stored in version.files.values()}
+    # Each time spreads to all equal Docker secrets that no earlier one has reached.
+    earliest: dict[str, str] = {}
+    for first in sorted(times, key=lambda secret_id: instant(times[secret_id])):
+        pending = [first]
+        while pending:
+            secret_id = pending.pop()
+            if secret_id not in earliest:
+                earliest[secret_id] = times[first]
+                pending += equals.get(secret_id, ())
+    return earliest
+
+
+def _own_time(version: SecretVersion, file: str) -> str:
+    time = version.content_dates.files.get(file, version.identity.created)
+    if version.adopted:
+        # Services often had the value long before somebody wrote it to Vault.
+        in_swarm = made_by_hand(version.identity.source, version.created).created
+        return min(time, in_swarm, key=instant)
+    return time
+
+
+def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]:
+    """Yield the ids of Docker secrets that the labels ``same`` and ``unchanged`` call equal."""
+    by_id = {version.id: version for version in versions}
+    file_of = {stored.id: file for each in versions for file, stored in each.files.items()}
+    for version in versions:
+        files, others = version.files, set(version.unchanged)
+        if version.same in by_id:
+            others.update(stored.id for stored in by_id[version.same].files.values())
+        for other in others:
+            if other in file_of and file_of[other] in files:
+                yield files[file_of[other]].id, other
+
+
+def _has_lost_its_equal(version: SecretVersion, existing: Collection[str]) -> bool:
+    """Return whether only ``same`` dates a version, and names a Docker secret that is pruned."""
+    if version.dated or version.adopted:
+        return False
+    return bool(version.same) and version.same not in existing
+
+
+def _previous_time(version: SecretVersion, world: World) -> str | None:
+    """Return when Vault created the version before; no earlier version is younger than that."""
+    identity = version.identity
+    document = world.vault.paths.get(identity.source)
+    if not isinstance(document, KvDocument) or document.path_created != identity.path_created:
+        return None
+    previous = document.versions.get(identity.version - 1)
+    if previous is None:
+        return None
+    return min(previous.created, identity.created, key=instant)
+
+
+def date_notes(targets: Iterable[Target], world: World) -> Iterator[Annotate]:
+    """Yield the writes of dates that the labels lack; the evidence learns of them that way."""
+    for target in targets:
+        if target.unread or not any(map(_may_have_older_content, target.own)):
+            continue
+        dates = content_dates(target.own, world, target.secret.ageless_files)
+        for version in target.own:
+            own = dates[version.id]
+            if _is_news(own, version):
+                why = f"its content is of {timestamp(moment(own.created))}"
+                put = {CONTENT: own.write()}
+                yield Annotate.on(version, reason=Reason.CONTENT_DATED, why=why, put=put)
+
+
+def _is_news(dates: ContentDates, version: SecretVersion) -> bool:
+    if version.dated:
+        return dates != version.dated
+    return any(time != version.identity.created for time in dates.files.values())
+
+
+def with_earlier_content(target: Target, context: Context) -> Target:
+    """Return the target with all that its next version is compared with, to date the content."""
+    create = target.create
+    if not isinstance(create, CreateSecret):
+        return target
+    ageless = target.secret.ageless_files
+    dates = content_dates(target.own, context.world, ageless)
+    copies = [version for version in target.mirrors if version.identity == create.identity]
+    good = [dates[v.id].created for v in target.own if v.good and v.identity != create.identity]
+    earlier = EarlierContent(
+        dates=dates,
+        in_vault=_only_in_vault(target, create.identity, context),
+        recreated=_recreated(copies, target, dates),
+        newest_good=max(good, key=instant, default=None),
+        ageless=ageless,
+    )
+    return replace(target, create=replace(create, earlier_content=earlier))
+
+
+def _only_in_vault(target: Target, current: Identity, context: Context) -> tuple[Identity, ...]:
+    """Return the earlier versions that the engine cannot compare, the oldest first.
+
+    They were pruned, never mirrored, or mirrored in another format.
+    """
+    secret = target.secret
+    if secret.max_age is None or secret.content.lease:
+        return ()  # former values are read only where a policy needs the age
+    document = context.vault.at(secret.source)
+    if isinstance(document, Unreadable):
+        return ()
+    comparable = {v.identity for v in target.mirrors if v.shape == secret.content.shape}
+    readable = secret.source.versions(document, context.now)
+    earlier = [each for each in readable if each < current and each not in comparable]
+    return tuple(reversed(earlier[:MOST_READS]))
+
+
+def _recreated(
+    copies: Sequence[SecretVersion], target: Target, dates: Mapping[str, ContentDates]
+) -> ContentDates | None:
+    """Return the dates that ``resync`` keeps: other bytes of the same value are no rotation."""
+    if not copies:
+        return None
+    former, content = copies[0], target.secret.content
+    was_raw = former.shape.startswith(f"{Format.RAW}:")
+    same_field = f"{former.shape}:".startswith(f"{Format.RAW}:{content.field}:")
+    if was_raw and content.format == Format.RAW and not same_field:
+        return None  # another field is another value
+    return dates[former.id]

@@ -1,0 +1,67 @@
+"""The dates of a version's content, which is older than the version if an earlier one had it.
+
+A version keeps them in a label, because the earlier Docker secrets are pruned. The label holds
+times and names of files, and nothing that is derived from a value.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from bridge.model.text.times import instant
+
+
+@dataclass(frozen=True, slots=True)
+class ContentDates:
+    """The time at which each file of a version first had its bytes.
+
+    Attributes:
+        files: RFC 3339 times, by file; without ``files`` the only name is empty.
+        oldest: The file whose time is that of the whole version.
+        unchanged: Whether the version is no rotation: services had content as young before it.
+    """
+
+    files: Mapping[str, str]
+    oldest: str = ""
+    unchanged: bool = False
+
+    @classmethod
+    def of(cls, files: Mapping[str, str], ageless: Collection[str] = ()) -> ContentDates:
+        """Return the dates of a version, which is as old as its oldest file.
+
+        Args:
+            ageless: Files that do not count, unless there is no other.
+        """
+        counted = [file for file in files if file not in ageless] or list(files)
+        oldest = min(sorted(counted), key=lambda file: instant(files[file]))
+        return cls(files, oldest)
+
+    @property
+    def created(self) -> str:
+        """The time from which the version's age counts, RFC 3339."""
+        return self.files[self.oldest]
+
+    def is_older_than(self, time: str) -> bool:
+        """Return whether the content existed before an RFC 3339 time."""
+        return instant(self.created) < instant(time)
+
+    def write(self) -> str:
+        """Return the value of the label."""
+        label = {"files": dict(self.files), "oldest": self.oldest, "unchanged": self.unchanged}
+        return json.dumps(label, sort_keys=True)
+
+    @classmethod
+    def read(cls, text: str) -> ContentDates | None:
+        """Return the dates in a label; None if it is damaged."""
+        try:
+            label = json.loads(text)
+            files, oldest = label["files"], label["oldest"]
+            for time in files.values():
+                instant(time)
+            if oldest not in files:
+                return None
+            return cls(files, oldest, label.get("unchanged") is True)
+        except (ValueError, KeyError, TypeError, AttributeError):
+            return None

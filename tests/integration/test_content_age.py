@@ -1,0 +1,57 @@
+"""Age belongs to the content: a version with a value that is not new is no rotation."""
+
+from __future__ import annotations
+
+import csv
+
+import pytest
+
+
+def ages(lab):
+    """Return what ``status`` says about the age of the secret."""
+    status = lab.status()["db"]
+    return status["created"], status["overdue_at"]
+
+
+def outcomes(report):
+    """Return the first word of the last cell of each rotation."""
+    rows = [line for line in report.splitlines() if line.startswith("| `")]
+    return [row.split(" | ")[-1].split()[0] for row in rows]
+
+
+@pytest.mark.parametrize("on_unchanged", ["roll", "skip"])
+def test_only_a_new_value_restarts_the_age(lab, on_unchanged):
+    """Each ``sync`` is a new bridge, which knows only what the swarm and Vault have."""
+    lab.settings(
+        rollout={"bake": "1s", "on_unchanged": on_unchanged},
+        audit={"file": str(lab.folder / "audit.jsonl")},
+    )
+    lab.service("api", replicas=1)
+    lab.secret("db", {"api": {}}, max_age="1s")
+    first = lab.rotate("db")
+    lab.sync()
+    at_first = ages(lab)
+
+    for version, owner in enumerate(("me", "you", "them"), start=2):
+        lab.vault.write(lab.mount, "db", password=first, owner=owner)
+        lab.sync()
+        assert lab.status()["db"]["running_version"] == version
+        assert ages(lab) == at_first
+    assert 2 not in lab.versions("db")
+    assert lab.status()["db"]["reason"] == "Overdue"
+
+    lab.rotate("db")
+    lab.sync()
+    assert ages(lab) > at_first
+
+    lab.vault.write(lab.mount, "db", password=first)  # as `vault kv rollback` does
+    lab.sync()
+    assert ages(lab) == at_first
+
+    report = lab.cli("evidence", "--report")
+    assert outcomes(report) == ["good", "unchanged", "unchanged", "unchanged", "good", "unchanged"]
+    assert "- Rotations: 2 (2 good)." in report
+    assert f"in use is 6, with content of {at_first[0]}" in report
+    rows = csv.DictReader(lab.cli("evidence", "--csv").splitlines())
+    unchanged = [row["version"] for row in rows if row["act"] == "good" and row["unchanged"]]
+    assert unchanged == ["2", "3", "4", "6"]

@@ -1,0 +1,98 @@
+"""A version with unchanged content is no rotation, in records, report, notifications and page."""
+
+from __future__ import annotations
+
+import csv
+
+from bridge.evidence.records import Author, acts_of
+from bridge.evidence.report import SHORT, csv_of, row_of
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.reasons import Reason
+from bridge.model.stored.content_dates import ContentDates
+from bridge.model.versions.labels import CONTENT
+from bridge.report.notifications.problems import _happening
+from bridge.report.page.rotations import rotations_of
+from tests.support.builders import NOW, created, document, secret_of, world_of
+from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.evidence.test_audit_page import DAY, page_at, record
+
+FIRST = "2026-10-31T00:00:00Z"
+UNCHANGED = {"content_created": FIRST, "unchanged": True}
+
+
+def rotation(version, day, **content):
+    former = {"former": version - 1} if version > 1 else {}
+    return [
+        record("mirrored", version, day, **content),
+        record("rolling", version, day, service="api", **former),
+        record("converged", version, day, service="api"),
+        record("good", version, day),
+    ]
+
+
+PATCHED = [*rotation(1, 0), *rotation(2, 20, **UNCHANGED)]
+
+
+def test_a_patch_is_marked_and_not_counted_and_the_content_goes_on_aging():
+    page = page_at(PATCHED, 40, {"db": 30 * DAY})
+    assert f"| unchanged since {FIRST} |" in page
+    assert "- Rotations: 1 (1 good)." in page
+    assert "- Versions with unchanged content, which are no rotations: 1." in page
+    assert "- Older than `max_age` in the period: db." in page
+    assert f"is 2, with content of {FIRST}: 41.0 days, **longer" in page
+
+
+def test_the_next_rotation_shows_the_whole_age_of_what_it_replaced():
+    page = page_at([*PATCHED, *rotation(3, 40)], 41, {"db": 30 * DAY})
+    (row,) = (line for line in page.splitlines() if line.startswith("| `db@3"))
+    assert "| 41.0 days, **longer than the policy** |" in row
+    assert row.endswith("| good |")
+
+
+def test_a_period_with_only_a_patch_has_no_good_rotation():
+    page = page_at(rotation(2, 20, **UNCHANGED), 21, {"db": 30 * DAY})
+    assert "- Secrets without a good rotation: db." in page
+
+
+def test_a_later_record_corrects_those_of_an_earlier_release():
+    records = [*rotation(1, 0), *rotation(2, 20)]
+    assert "- Rotations: 2 (2 good)." in page_at(records, 40, {"db": 30 * DAY})
+    records.append(record("content_dated", 2, 30, **UNCHANGED))
+    page = page_at(records, 40, {"db": 30 * DAY})
+    assert "- Rotations: 1 (1 good)." in page
+    assert "- Older than `max_age` in the period: db." in page
+
+
+def test_csv_and_table_mark_the_record():
+    mirrored = record("mirrored", 2, 20, **UNCHANGED)
+    (row,) = csv.DictReader(csv_of([mirrored]).splitlines())
+    assert (row["act"], row["content_created"], row["unchanged"]) == ("mirrored", FIRST, "true")
+    assert "mirrored (unchanged)" in row_of(mirrored, SHORT)
+
+
+def second_version_is_good(*, unchanged):
+    dates = ContentDates({"": created(1)}, unchanged=True)
+    labels = {CONTENT: dates.write()} if unchanged else {}
+    world = world_of(document(2), [secret_of(1, labels=GOOD), secret_of(2, labels=labels)], [])
+    note = Annotate.on(
+        world.swarm.mirror_by_id["id-db_v2"], reason=Reason.CONVERGED, why="", put=GOOD
+    )
+    return Outcome(note, Result.DONE), world
+
+
+def test_the_record_good_dates_the_content_too():
+    outcome, world = second_version_is_good(unchanged=True)
+    (body,) = acts_of(outcome, Author("default", "host"), world, NOW)
+    assert (body["act"], body["content_created"], body["unchanged"]) == ("good", created(1), True)
+
+
+def test_only_new_content_is_notified_as_rotated():
+    assert _happening(*second_version_is_good(unchanged=False), "default") is not None
+    assert _happening(*second_version_is_good(unchanged=True), "default") is None
+
+
+def test_the_page_marks_the_version():
+    _, world = second_version_is_good(unchanged=True)
+    rotations = rotations_of(world.swarm.mirrors_of("default", "db"), {})
+    assert [(each.version, each.unchanged) for each in rotations] == [(2, True), (1, False)]
