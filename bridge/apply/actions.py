@@ -12,6 +12,7 @@ from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored
 from bridge.apply.dating import date_content
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import Remover
+from bridge.apply.since import since_of
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -50,7 +51,7 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import swapped
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import CONTENT, FILE, REMADE, SHAPE, WOKEN, origin_of
+from bridge.model.versions.labels import CONTENT, FILE, REMADE, SAME, SHAPE, SINCE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
 from bridge.servers.label_writes import write_labels, write_state
@@ -227,6 +228,9 @@ class Applier:
         dates = date_content(self._vault, comparer, action, data)
         if dates:
             labels[CONTENT] = dates.write()
+        since = since_of(self._vault, action, data, labels.get(SAME))
+        if since:
+            labels[SINCE] = since.write()
         return replace(self._store(action, data, labels), content_dates=dates)
 
     def _store(self, action: CreateSecret, data: Data, labels: dict[str, str]) -> Outcome:

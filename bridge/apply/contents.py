@@ -73,6 +73,7 @@ def likeness(
         return files.keys() == data.keys() and all(is_equal(files[file], file) for file in data)
 
     whole = next((v[0] for v in action.earlier if same(stored_files(action, v))), "")
-    kept = (pair for version in action.keepable for pair in action.files[version].items())
+    own = (pair for version in action.keepable for pair in action.files[version].items())
+    kept = dict.fromkeys((*own, *action.kept))
     unchanged = ",".join(at.id for file, at in kept if is_equal(at, file))
     return {label: ids for label, ids in ((SAME, whole), (UNCHANGED, unchanged)) if ids}

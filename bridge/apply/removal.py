@@ -25,6 +25,7 @@ from dataclasses import dataclass
 from bridge.decide.versions.prune import last_usable
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.view import SwarmView
 from bridge.runtime.clock import boot_clock
 from bridge.servers.swarm import Swarm
@@ -82,6 +83,8 @@ class Remover:
         if any(stray.id == action.secret_id for stray in seen.view.litter(self._instance)):
             self._swarm.remove_secret(action.secret_id)
             return Outcome(action, Result.DONE)
+        if action.one_file:
+            return self._remove_file(action, seen.view)
         mirror = seen.view.mirror_by_id.get(action.secret_id)
         if mirror is None or mirror.instance != self._instance:
             return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
@@ -92,4 +95,15 @@ class Remover:
             return Outcome(action, Result.MOVED, "all that is newer is set aside now")
         for file in mirror.files.values():  # parts last: a crash leaves strays, not half a version
             self._swarm.remove_secret(file.id)
+        return Outcome(action, Result.DONE)
+
+    def _remove_file(self, action: RemoveSecret, view: SwarmView) -> Outcome:
+        versions = view.mirrors_of(self._instance, action.secret)
+        file = StoredFile(action.secret_id, action.docker_name)
+        version = next((each for each in versions if file in each.files.values()), None)
+        if version is None:
+            return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
+        if not (version.unused and view.may_remove(file.id)):
+            return Outcome(action, Result.MOVED, "something refers to it again")
+        self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)

@@ -75,8 +75,8 @@ def render(
     absent = _print_names(options, read_stack(files, stack), compose_version, env=env)
     if absent:
         say(
-            f"No version of {', '.join(absent)} is mirrored yet; `vault-bridge status` says"
-            " what it waits for.",
+            f"No version of {', '.join(absent)} is mirrored yet that may be deployed;"
+            " `vault-bridge status` says what it waits for.",
             err=True,
         )
         sys.exit(Exit.HELD)

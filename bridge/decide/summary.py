@@ -17,6 +17,7 @@ from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.overdue import Age, age_of, oldest_running, running_content_created
 from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import needed_values
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Chain, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
@@ -67,7 +68,12 @@ def summarise(
         verifications=services.verifications,
         seen=seen_in_vault(versions.unlimited, known),
         rollouts=services.rollouts,
+        unconfirmed=_unconfirmed(versions.targets),
     )
+
+
+def _unconfirmed(targets: Iterable[Target]) -> frozenset[str]:
+    return frozenset(id_ for target in targets for id_ in (*target.ended, *target.unproven))
 
 
 def _is_waited_for(
@@ -189,7 +195,7 @@ def condition_of(
     services = _with_who_asked(target, states)
     served = {service.name for service in services}
     services += (service for service in without if service.name not in served)
-    state, reason, message = _worst(target, services)
+    state, reason, message = _failure_on_removed(target, world.swarm) or _worst(target, services)
     pause = pause_of(world.swarm.pauses, name)
     if pause and state == State.SYNCED:
         # Nothing is held up just now, and whoever looks must know that the next roll would be.
@@ -211,27 +217,42 @@ def condition_of(
         versions=tuple(dict.fromkeys(mirror.identity.version for mirror in reversed(mirrors))),
         services=tuple(services),
         created=running_content_created(mirrors, world, target.secret.ageless_files),
-        unused=() if state == State.DEGRADED else _unused(mirrors, services),
+        unused=() if state == State.DEGRADED else _unused(target, services, known),
         rotation=_rotation(target, known.instance),
         kind=target.secret.kind,
     )
 
 
+def _failure_on_removed(target: Target, swarm: SwarmView) -> tuple[State, Reason, str] | None:
+    """Return the failure of the newest version that no service is left to report."""
+    newest = target.mirrors[0] if target.mirrors else None
+    if newest is None or newest.rolled_back or target.create:
+        return None
+    why = swarm.failure_on_removed(newest)
+    if why is None:
+        return None
+    message = f"{newest.docker_name} failed on a service that was removed since: {why}"
+    return State.DEGRADED, Reason.ROLL_FAILED, message
+
+
 def _unused(
-    mirrors: Sequence[SecretVersion], services: Iterable[ServiceCondition]
+    target: Target, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[int, ...]:
-    """Return the numbers of versions whose value may be retired, the oldest first.
+    """Return the numbers of the versions whose value may be revoked, the oldest first.
 
-    None may while a service fails: the version before may be the way back.
-
-    A path that was deleted and written again counts from 1 again. So a number is left out where one
-    of its versions is in use, or is the newest.
+    A mark counts only if this cycle's observation confirms it: withdrawing it takes a cycle.
     """
     if any(service.reason == Reason.SERVICE_UNHEALTHY for service in services):
+        return ()  # the version before may be the rollback target
+    if not any(version.unused for version in target.own[1:]):
         return ()
-    needed = {m.identity.version for m in mirrors if not m.unused or m == mirrors[0]}
-    numbers = (m.identity.version for m in reversed(mirrors) if m.identity.version not in needed)
-    return tuple(dict.fromkeys(numbers))
+    newest, *older = target.own
+    needed_ids = needed_values(newest, older, context.swarm, context.now)
+    # A path that was deleted counts from 1 again, so one number may stand for several versions.
+    needed = {newest.identity.version}
+    needed.update(v.identity.version for v in older if v.id in needed_ids or not v.unused)
+    numbers = dict.fromkeys(version.identity.version for version in reversed(older))
+    return tuple(number for number in numbers if number not in needed)
 
 
 def _rotation(target: Target, instance: str) -> str:

@@ -11,10 +11,17 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.failing import fails_after_all
-from bridge.decide.versions.marks import failing_marks, gone_marks, outlived_marks, unused_marks
+from bridge.decide.versions.marks import (
+    deletion_marks,
+    failing_marks,
+    gone_marks,
+    outlived_marks,
+    unused_marks,
+)
 from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import has_run_on, untried_by
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import APPROVED, Approval
@@ -53,8 +60,9 @@ def _of_name(
         *blocks_over(target, states),
     )
     pruning = prune(target, swarm, known.desired.retain, known.now)
-    removals = () if frozen else pruning.removals
-    chains = one_by_one(*marks, *removals)
+    chains = one_by_one(*marks)
+    if not frozen:
+        chains += one_by_one(*deletion_marks(target), *pruning.removals)
     chains += (*_verdicts(target, known), *approvals_over(target, swarm.approvals))
     return Decision(chains=chains, wake=(*pruning.wake, *_deletions(target, known)))
 
@@ -94,12 +102,15 @@ def _deletions(target: Target, known: Context) -> list[float]:
 def good_mark(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Mark the newest version good once all services but jobs are done, and one has run it."""
+    """Mark the newest version good once all services but jobs are done, and each file has run."""
     newest = target.mirrors[0] if target.mirrors and not context.swarm.blind else None
     if newest is None or newest.good or newest.quarantined or newest.id in target.ended:
         return
     witnesses = [rollout for rollout in rollouts if not rollout.reruns]
-    if all(_is_done(r, newest) for r in witnesses) and any(_has_run(r, newest) for r in witnesses):
+    if not all(_is_done(rollout, newest) for rollout in witnesses):
+        return
+    has_run = any(has_run_on(rollout.service, newest, context.swarm) for rollout in witnesses)
+    if has_run and not untried_by(newest, target.secret, context.swarm):
         why = "it is good: every service has converged and baked on it"
         put = {GOOD: timestamp(context.now)}
         yield Annotate.on(newest, reason=Reason.CONVERGED, why=why, put=put)
@@ -113,12 +124,6 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
         return False
     baked = version.rolled(service.id) or rollout.baked
     return baked and not fails_after_all(service, version, context.swarm, context.now)
-
-
-def _has_run(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    service = rollout.service
-    ran = version.rolled(service.id) or service.desired_tasks > 0
-    return ran and not version.is_untried_by(service.id)
 
 
 def commands_over(

@@ -24,7 +24,7 @@ from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory, Outcome, Result
-from bridge.model.cycle.plan import Plan, is_written
+from bridge.model.cycle.plan import Plan, is_written, paths_to_confirm
 from bridge.model.cycle.plan_file import PlanFile
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
@@ -221,6 +221,8 @@ class Reconciler:
             world = replace(world, swarm=self._watch.swarm.look_at_all())
             asked = resolve(self._desired, world)
             plan = decide(asked, world, self._memory, self._clock())
+        if leads:
+            world, plan = self._with_versions_confirmed(asked, world, plan)
         if self._reviewed:
             plan = self._only_reviewed(plan, world, self._reviewed)
         self._watch.heed(plan, leads=leads)
@@ -245,6 +247,22 @@ class Reconciler:
             and outcome.result in (Result.DONE, Result.UNKNOWN)
         }
         return Step(world, plan, outcomes, "" if leads else self._wiring.lead.leader)
+
+    def _with_versions_confirmed(
+        self, resolved: Asked, world: World, plan: Plan
+    ) -> tuple[World, Plan]:
+        """Read the paths again whose versions services are about to get, and decide on that.
+
+        The latest poll may be minutes old, and somebody may have destroyed a version since (I15).
+        """
+        confirmed: set[Source] = set()
+        while sources := paths_to_confirm(plan, world) - confirmed:
+            confirmed |= sources
+            fresh = self._watch.read_again(world, sources)
+            if fresh is not world:
+                world = fresh
+                plan = decide(resolved, world, self._memory, self._clock())
+        return world, plan
 
     def _write_head(self, put: dict[str, str]) -> None:
         """Write the head of the evidence's chain, even after a request to stop.

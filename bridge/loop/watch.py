@@ -31,6 +31,9 @@ from bridge.runtime.clock import Clock
 
 __all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Watch"]
 
+CONFIRM = 2.0
+"""Most seconds that an update waits for Vault to say whether its version was deleted."""
+
 
 class Watch:
     """What one bridge sees of both servers.
@@ -108,7 +111,8 @@ class Watch:
         """When the next look is due for what no event reports, seconds since the epoch."""
         vault = self._watcher.due
         leases = self._lookups_due if self._lookups.views else float("inf")
-        return min(leases, float("inf") if vault is None else vault + self._clock.ahead)
+        tasks = self.swarm.cache.due + self._clock.ahead
+        return min(leases, tasks, float("inf") if vault is None else vault + self._clock.ahead)
 
     def look(self, *, vault: bool = False) -> tuple[World, Asked]:
         """Look at the swarm; return it with what is known about Vault, and what is asked for.
@@ -127,9 +131,14 @@ class Watch:
         # Actions need a whole look. Where one is likely, a partial look would only cost a decision.
         acts, self._created = self._watcher.take_changed() or self._created, False
         view = self._watcher.view()
-        swarm = self.swarm.look_at_all() if acts else self.swarm.look()
+        triggered = view.triggered
+        answers_trigger = triggered != self._view.triggered
+        swarm = self.swarm.look_at_all() if acts or answers_trigger else self.swarm.look()
         view, asked = self._follow(World(view, swarm))
         now = self._clock()
+        if answers_trigger:
+            sources = self._watcher.take_triggered()
+            self._lookups.forget(v.id for v in swarm.mirrors if v.identity.source in sources)
         if self._watcher.take_lookups_asked() or now >= self._lookups_due:
             pause = self._watcher.lookup_period(REQUESTS * len(self._generations))
             self._lookups.age(self._max_rps * pause * LOOKUPS)
@@ -140,8 +149,20 @@ class Watch:
             self._lookups_due = min(self._lookups_due, sooner)
             self._watcher.hurry(sooner - self._clock())
         self._generations = self._lookups.views
-        self._view = view = replace(view, generations=self._generations)
+        self._view = view = replace(view, generations=self._generations, triggered=triggered)
         return World(view, swarm, self._verifier.found()), asked
+
+    def read_again(self, world: World, sources: Collection[Source]) -> World:
+        """Return the world with new answers for some paths; the same one if they are as before.
+
+        It waits for ``CONFIRM`` seconds at most: an outage of Vault stops no rollout.
+        """
+        self._watcher.read_again(sources, CONFIRM)
+        view = self._watcher.view()
+        changed = {s: view.at(s) for s in sources if view.at(s) != world.vault.at(s)}
+        if not changed:
+            return world
+        return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
     def _follow(self, world: World) -> tuple[VaultView, Asked]:
         """Watch the paths of trees that are needed now; return what is known and asked for then.

@@ -8,12 +8,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from bridge import encode
 from bridge.decide.inferred import without_vault
 from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
-from bridge.decide.versions.commands import former_of, instead_of_former, joined, lifted
+from bridge.decide.versions.commands import (
+    chosen,
+    destroyed_hint,
+    destroyed_message,
+    former_of,
+    instead_of_former,
+    joined,
+    lifted,
+)
 from bridge.decide.versions.content_change import cannot_resync
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
@@ -39,6 +48,7 @@ from bridge.model.stored.state_size import MAX_REASON, shortened
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import Deletion
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
@@ -158,10 +168,11 @@ class Operator:
                 version on which no service has failed.
 
         Raises:
-            WishRefused: There is no such version in the swarm.
+            WishRefused: There is no such version in the swarm, or the default one is destroyed.
         """
         view = self._look()
         own, secret = self._known(view, name), ""
+        named = to is not None
         if isinstance(to, str):
             secret, to = to, _number_of(to, name, own)
         if to is None:
@@ -177,6 +188,11 @@ class Operator:
                 hint=f"`vault-bridge rotate {name}` makes a new credential",
             )
         wish = self._wish(Do.ROLLBACK, why, to=to, secret=secret)
+        version = chosen(own, wish)
+        if version and version.deletion == Deletion.DESTROYED:
+            if not named:
+                raise WishRefused(destroyed_message(version), hint=destroyed_hint(version))
+            wish = replace(wish, destroyed=True)
         return self._give(name, wish, own, view, way_back(name, wish, own, view))
 
     def retry(self, name: str, why: str) -> str:
@@ -382,6 +398,8 @@ def _unapproved(
     newest = next((mirror for mirror in own if not mirror.withdrawn), None)
     leaves = pending is not None and pending.do == Do.ROLLBACK and not pending.refused
     if newest is None or leaves or newest.good or (newest.begun and not all_waves):
+        return None
+    if newest.deletion:
         return None
     return newest
 

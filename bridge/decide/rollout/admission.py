@@ -143,10 +143,15 @@ def _failed_elsewhere(case: _Case, binding: Binding) -> Hold | None:
         return None
     where = case.failing.get(version.id)
     for place, why in version.quarantines(By.FAILURE).items():
-        other = swarm.service_by_id.get(place)
-        if place != binding.service.id and (other or any(place == u.id for u in swarm.unread)):
-            where = (other.name if other else "another service") + (f" ({why})" if why else "")
-            break
+        if place in ("", binding.service.id):
+            continue
+        where = "another service"
+        if other := swarm.service_by_id.get(place):
+            where = other.name
+        elif place in swarm.gone_services(version):
+            where = "a service that was removed"
+        where += f" ({why})" if why else ""
+        break
     message = f"{version.docker_name} failed for {where}"
     return binding.held(Reason.FAILED_ELSEWHERE, message) if where else None
 

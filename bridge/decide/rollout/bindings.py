@@ -25,7 +25,14 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import Raw, Swap, moved
 from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
+
+_WITHHELD = {
+    Deletion.DELETED: Reason.VERSION_DELETED,
+    Deletion.DESTROYED: Reason.VERSION_DESTROYED,
+    Deletion.NONE: Reason.NO_WAY_BACK,
+}
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -145,11 +152,27 @@ def _bind(
     if wanted is None or _stays(binding, wanted):
         ends = _templating_ends(binding, None, swarm) if target.create else ""
         return replace(binding, files=Files(references=references), hold=files.hold, ends=ends)
+    if withheld := _withheld(binding, wanted):
+        return withheld
     if hold := _obstacle(binding, wanted, swarm):
         return replace(binding, hold=hold)
     if ids == {wanted.id} and not _cannot_wait(files, wanted, apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _forward(binding, wanted, swarm, alone=suspect is not None)
+
+
+def _withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
+    """Leave a service where it is if the version that it should get is withheld (I15)."""
+    target, service = binding.target, binding.service
+    why = target.why_withheld(wanted)
+    if why is None or wanted.id in service.secret_ids:
+        return None
+    references = service.references_to(version.id for version in target.own)
+    binding = replace(binding, files=Files(references=references))
+    if wanted != target.mirrors[0]:
+        return binding  # the newer one is set aside, and a hold would hide that
+    reason = _WITHHELD[target.deletion_of(wanted)]
+    return replace(binding, hold=binding.held(reason, f"{why}: no further service gets it"))
 
 
 def _forward(binding: Binding, wanted: SecretVersion, swarm: SwarmView, *, alone: bool) -> Binding:

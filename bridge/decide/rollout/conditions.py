@@ -83,7 +83,7 @@ def _rollback_advice(rollout: ServiceRollout, version: SecretVersion) -> str:
         return ""
     text = f"; {version.docker_name} is not good until the service recovers"
     target = rollout.bindings[name].target
-    older = (other for other in target.mirrors if other.order < version.order)
+    older = (v for v in target.mirrors if v.order < version.order and not target.why_withheld(v))
     if any(not (other.quarantined or other.id in target.ended) for other in older):
         text += f": if it is the cause, `vault-bridge rollback {name}` leads all services back"
     return text

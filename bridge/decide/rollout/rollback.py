@@ -1,13 +1,14 @@
 """The rollback target: where a service goes when it must leave its version.
 
 No PreviousSpec is needed: Swarm's own rollback leaves none, and any write replaces it. The baseline
-is what the roll record names. An ended credential is never a target.
+is what the roll record names. An ended credential is never a target, nor is a version that was
+destroyed or declared unused (I15).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from bridge.decide.versions.target import Target
@@ -15,6 +16,7 @@ from bridge.model.stored.marks import By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import Deletion
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -138,6 +140,7 @@ def rollback_target(
     block, mark = current.block_for(service.id), current.aside_for(service.id)
     if not (block or mark) or current not in target.mirrors:
         return None
+    target = replace(target, ended=target.ended | _withheld_ids(service.id, target, current))
     case = _Case(service.id, target, current, swarm)
     is_open = current.open_record(service.id)
     if block and block.back and is_open and (found := _first(WHEN_BLOCKED, case, block.why)):
@@ -146,6 +149,33 @@ def rollback_target(
         return None
     stuck = Rollback(mark.why) if target.suspect_for(service.id) in (None, current) else None
     return _first(WHEN_QUARANTINED, case, mark.why) or stuck
+
+
+def _withheld_ids(service_id: str, target: Target, current: SecretVersion) -> set[str]:
+    """Return the ids of the versions that a service may not leave its current one for."""
+    others = (version for version in target.own if version != current)
+    withheld = {v.id for v in others if not _may_return_to(v, service_id, target, current)}
+    wanted = target.suspect_for(service_id) or target.for_service(service_id)
+    if wanted and wanted.id in withheld:
+        # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
+        withheld |= {v.id for v in target.mirrors if current.order < v.order and not v.withdrawn}
+    return withheld
+
+
+def _may_return_to(
+    version: SecretVersion, service_id: str, target: Target, current: SecretVersion
+) -> bool:
+    if version.declared_unused:
+        return False
+    deletion = target.deletion_of(version)
+    if deletion != Deletion.DELETED:
+        return deletion == Deletion.NONE
+    if version in target.mirrors and current.order < version.order:
+        return False
+    # People delete a former version to tidy up, and `delete_version_after` does so by itself.
+    record = current.open_record(service_id)
+    is_baseline = record is not None and version.id in record.before_ids
+    return is_baseline or version.has_baked(service_id)
 
 
 def _first(rules: _Rules, case: _Case, why: str) -> Rollback | None:
@@ -180,7 +210,18 @@ def no_target_message(service: Service, target: Target, current: SecretVersion, 
         if version != current and mark and mark.by != By.OPERATOR:
             message += f" that works: {service.name} failed on {version.docker_name} ({mark.why})"
             break
-    return f"{message}; {undo_advice(target, service.id)}".removesuffix("; ")
+    advice = (_withheld_advice(target, current), undo_advice(target, service.id))
+    return "; ".join(filter(None, (message, *advice)))
+
+
+def _withheld_advice(target: Target, current: SecretVersion) -> str:
+    """Name the former version that only an operator may roll back to; empty if there is none."""
+    for version in target.mirrors:
+        sound = not (version.quarantined or version.id in target.ended)
+        if sound and version.order < current.order and (why := target.why_withheld(version)):
+            command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
+            return f"{why}: only if that value is still valid and safe, `{command}` returns to it"
+    return ""
 
 
 def undo_advice(target: Target, service_id: str) -> str:

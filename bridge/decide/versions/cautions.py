@@ -100,10 +100,15 @@ def _of_going_back(to: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
         yield f"{to.docker_name} was set aside for {places}, and is used there again: {why}."
     elif to.has_failed:
         yield f"A service has failed on {to.docker_name}, and it has not proved good since."
-    if to.unused:
+    if to.declared_unused:
         yield (
-            f"{to.docker_name} has been reported as no longer used since {to.unused}:"
+            f"{to.docker_name} has been reported as no longer used since {to.declared_unused}:"
             " make sure that its value is still valid."
+        )
+    if to.deletion:
+        yield (
+            f"{to.docker_name} is {to.deletion} in Vault, so somebody may want nobody to have it:"
+            " make sure that its value is still valid, and has not leaked."
         )
 
 
@@ -114,6 +119,8 @@ def what_stays(
     newest = next((mirror for mirror in own if not mirror.outlived), None)
     if newest is None:
         return
+    if newest.deletion:
+        yield f"{newest.docker_name} is {newest.deletion} in Vault: no further service gets it."
     wish = joined(wish, swarm.wishes.get(newest.secret))
     gone = frozenset[str]().union(*(lifted(newest, each.do) for each in (wish, *wish.then)))
     stay = newest.quarantined_for - gone
@@ -135,7 +142,8 @@ def _places(places: Collection[str], swarm: SwarmView) -> str:
     known = swarm.service_by_id
     if "" in places:
         return "all services"
-    return ", ".join(sorted(known[place].name for place in places if place in known))
+    names = {known[place].name if place in known else "a removed service" for place in places}
+    return ", ".join(sorted(names))
 
 
 @dataclass(frozen=True, slots=True)

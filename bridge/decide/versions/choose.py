@@ -13,15 +13,20 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.versions.content_age import date_notes, with_earlier_content
+from bridge.decide.versions.content_age import MOST_READS, date_notes, with_earlier_content
 from bridge.decide.versions.prune import stray_removals
 from bridge.decide.versions.target import Target, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, SecondLook
 from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import StoredFile
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import FILE
+from bridge.model.versions.source import Identity
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -58,7 +63,7 @@ def choose_versions(targets: Iterable[Target], known: Context, *, frozen: bool) 
         targets: With what is decided about leased credentials.
         frozen: Whether much is gone in Vault at once.
     """
-    unlimited = tuple(with_earlier_content(_as_configured(t, known), known) for t in targets)
+    unlimited = tuple(_with_comparisons(_as_configured(t, known), known) for t in targets)
     if known.swarm.unread:
         unlimited = tuple(with_unread(target, known.swarm) for target in unlimited)
     chosen = tuple(_after_failure(target, known) for target in unlimited)
@@ -85,9 +90,41 @@ def _as_configured(target: Target, known: Context) -> Target:
         return replace(target, create=None, hold=hold)
     if known.rollout.skips_unchanged and isinstance(create, CreateSecret):
         needed = (m for m in target.mirrors if m.id in swarm.needed_ids and not m.leased)
-        keepable = tuple(m.id for m in needed if m.shape == secret.content.shape)
-        return replace(target, create=replace(create, keepable=keepable))
+        keepable = [version for version in needed if version.shape == secret.content.shape]
+        ids = tuple(version.id for version in keepable)
+        return replace(target, create=replace(create, keepable=ids, kept=_kept(keepable, swarm)))
     return target
+
+
+def _kept(
+    versions: Iterable[SecretVersion], swarm: SwarmView
+) -> tuple[tuple[str, StoredFile], ...]:
+    """Return the Docker secrets that stand in for versions: their own may be removed in part."""
+    ids = {each for version in versions for each in version.unchanged & swarm.standing_in_files}
+    secrets = (swarm.secret_by_id[each] for each in sorted(ids & swarm.secret_by_id.keys()))
+    return tuple((s.labels.get(FILE, ""), StoredFile(s.id, s.name)) for s in secrets)
+
+
+def _with_comparisons(target: Target, context: Context) -> Target:
+    return _with_preceding(with_earlier_content(target, context), context)
+
+
+def _with_preceding(target: Target, context: Context) -> Target:
+    """Name the versions to compare a new one with, to find the rotation that it belongs to."""
+    create, document = target.create, context.vault.at(target.secret.source)
+    if not isinstance(create, CreateSecret) or isinstance(document, Unreadable):
+        return target
+    if not target.own or target.own[0].identity == create.identity:
+        return target
+    preceding = target.own[0]
+    readable = {each.version: each for each in target.secret.source.versions(document, context.now)}
+    unmirrored: list[Identity] = []
+    for number in range(create.identity.version - 1, preceding.identity.version, -1):
+        if number not in readable or len(unmirrored) == MOST_READS:
+            break
+        unmirrored.append(readable[number])
+    create = replace(create, preceding=preceding, unmirrored=tuple(unmirrored))
+    return replace(target, create=create)
 
 
 def _after_failure(target: Target, known: Context) -> Target:

@@ -110,6 +110,18 @@ def instead_of_former(name: str, own: Sequence[SecretVersion]) -> str:
     return another
 
 
+def destroyed_message(version: SecretVersion) -> str:
+    """Return why a rollback to a destroyed version is refused."""
+    number = version.identity.version
+    return f"version {number} is destroyed in Vault, so its credential counts as revoked"
+
+
+def destroyed_hint(version: SecretVersion) -> str:
+    """Return the command that rolls back to a destroyed version all the same."""
+    command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
+    return f"only if its value is still valid and safe, `{command}` returns to it"
+
+
 def _lifts(pending: OperatorRequest | None, mirror: SecretVersion) -> bool:
     wishes = (pending, *pending.then) if pending else ()
     return any("" in lifted(mirror, wish.do) for wish in wishes)

@@ -6,13 +6,19 @@ decided as for any other mark. A wish that cannot be carried out stays, with the
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.adoption import adoption, released
-from bridge.decide.versions.commands import chosen, left_by_hand, lifted
+from bridge.decide.versions.commands import (
+    chosen,
+    destroyed_hint,
+    destroyed_message,
+    left_by_hand,
+    lifted,
+)
 from bridge.decide.versions.content_change import cannot_resync
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
@@ -24,7 +30,19 @@ from bridge.model.stored.requests import WISH, Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ASKED, AT_ONCE, BLOCKED, END_ASKED, FAILED, RETIRING, ROLL
+from bridge.model.versions.documents import Deletion
+from bridge.model.versions.labels import (
+    ALLOWED,
+    ASKED,
+    AT_ONCE,
+    BLOCKED,
+    END_ASKED,
+    FAILED,
+    RETIRED,
+    RETIRING,
+    ROLL,
+    UNUSED,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,14 +184,11 @@ def _rollback(target: Target, wish: OperatorRequest, known: Context) -> tuple[An
             f"{Reason.CREDENTIAL_ENDED}: the credential of generation {wish.to} is over;"
             f" `vault-bridge rotate {to.secret}` makes a new one"
         )
-    source = target.secret.source
-    if source.is_destroyed(known.vault.paths.get(source), to.identity):
-        return (
-            f"version {to.identity.version} is destroyed in Vault,"
-            " so its credential counts as revoked"
-        )
+    if target.deletion_of(to) == Deletion.DESTROYED and not wish.destroyed:
+        return f"{destroyed_message(to)}; {destroyed_hint(to)}"
     why = "an operator rolled back" + (f": {wish.why}" if wish.why else "")
-    notes = [
+    notes = list(_allowed(target, to))
+    notes += [
         _mark(mirror, why, wish, known.now)
         for mirror in target.mirrors
         if to.order < mirror.order and not _is_said(mirror, why, wish)
@@ -181,6 +196,19 @@ def _rollback(target: Target, wish: OperatorRequest, known: Context) -> tuple[An
     if to.asides:
         notes.append(_cleared(to, frozenset(to.asides), "an operator chose it", wish))
     return tuple(notes)
+
+
+def _allowed(target: Target, version: SecretVersion) -> Iterator[Annotate]:
+    """Let services have a withheld version that an operator chose (I15)."""
+    if withheld := target.why_withheld(version):
+        deletion = target.deletions.get(version.id)
+        yield Annotate.on(
+            version,
+            reason=Reason.SUPERSEDED,
+            why=f"an operator chose it, although {withheld}",
+            put={ALLOWED: deletion.value} if deletion else {},
+            drop=frozenset({UNUSED, RETIRED}),
+        )
 
 
 _PASSING = VAULT_AWAY | {Reason.TRYING_AGAIN, Reason.DATABASE_UNREACHABLE}

@@ -6,7 +6,7 @@ running task does not stop it (moby/swarmkit#2509), and ``docker service rollbac
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.target import Target
@@ -52,7 +52,8 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     1. What something needs stays: see ``SwarmView.needed_ids`` (I1). So does what was made by hand
        and Vault does not have: nobody could make it again.
     2. What services may go back to stays: see ``last_usable``.
-    3. A version that somebody destroyed in Vault goes early: its value is to be kept nowhere.
+    3. A version that somebody destroyed in Vault goes early: its value is to be kept nowhere. If
+       something needs some of its files, the others go.
     4. Of all others the newest stay, see ``_retained``, and those younger than ``min_age``.
     """
     if _is_unsettled(target, swarm):
@@ -62,10 +63,10 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     if len(own) <= retain.versions and not destroyed:
         return Pruning((), ())
     unneeded = _unneeded(own, swarm)
+    removals = list(_removals_in_part(target, destroyed, swarm))
     if not unneeded:
-        return Pruning((), ())
+        return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
-    removals: list[RemoveSecret] = []
     wake: list[float] = []
     for mirror in reversed(unneeded):
         if mirror.id in kept:
@@ -82,6 +83,39 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             why = f"unused, and {over}"
         removals.append(_removal(target, mirror, why))
     return Pruning(tuple(removals), tuple(wake))
+
+
+def _removals_in_part(
+    target: Target, destroyed: Collection[str], swarm: SwarmView
+) -> Iterator[RemoveSecret]:
+    for version in target.mirrors:
+        if version.id in destroyed and version.id in swarm.needed_ids:
+            yield from _file_removals(version, target.mirrors[0], swarm)
+
+
+def _file_removals(
+    version: SecretVersion, newest: SecretVersion, swarm: SwarmView
+) -> Iterator[RemoveSecret]:
+    """Yield the removals of the files of a destroyed version that nothing names."""
+    if not version.file or not version.unused:
+        return
+    if version.id in swarm.used_ids or version.id in swarm.back_ids:
+        return
+    removable = [file for file in version.parts.values() if swarm.may_remove(file.id)]
+    left = {file.id for file in version.parts.values() if file not in removable}
+    # The first file has the labels that withhold the version, so it outlasts every replaced value.
+    if left <= newest.unchanged and swarm.may_remove(version.id):
+        removable.append(version.files[version.file])
+    for file in removable:
+        yield RemoveSecret(
+            secret=version.secret,
+            secret_id=file.id,
+            docker_name=file.name,
+            reason=Reason.OUTDATED,
+            why="unused, and a file of a version that is destroyed in Vault",
+            stray=file.id != version.id,
+            one_file=True,
+        )
 
 
 def stray_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:

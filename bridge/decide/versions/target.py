@@ -2,12 +2,13 @@
 
 The target is the newest identity that is not set aside. Vault says which one is current; the swarm
 says which ones are mirrored. Where Vault cannot be asked, or what it says cannot be used, the
-newest mirrored version stays the target: what went missing in Vault rolls nothing (I9).
+newest mirrored version stays the target: what went missing in Vault rolls nothing (I9). If it was
+deleted there, it is withheld from services that do not have it (I15).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import dropwhile, takewhile
 
@@ -25,8 +26,8 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import instant, timestamp
-from bridge.model.vault.view import version_of
-from bridge.model.versions.documents import Unreadable
+from bridge.model.vault.view import VaultView, version_of
+from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
 from bridge.model.versions.names import names_of
 from bridge.model.versions.source import Identity
@@ -44,6 +45,7 @@ class Target:
             Vault gave no answer.
         current: Vault's current version; None where there is none that can be read.
         destroyed: Ids of the mirrors whose version is destroyed in Vault, or whose lease is over.
+        deletions: The versions that were taken out of Vault, by id.
         outlived: Mirrors that Vault does not have any more since it was restored from an older
             snapshot, and that have no mark of it yet.
         failing: A generation that is set aside now, so that its static role becomes free.
@@ -63,6 +65,7 @@ class Target:
     vault_version: int | None = None
     current: Identity | None = None
     destroyed: frozenset[str] = frozenset()
+    deletions: Mapping[str, Deletion] = field(default_factory=dict)
     outlived: tuple[SecretVersion, ...] = ()
     failing: SecretVersion | None = None
     ended: frozenset[str] = frozenset()
@@ -95,6 +98,19 @@ class Target:
     def chosen(self) -> SecretVersion | None:
         """The version that an operator's latest rollback led to; None if there is none."""
         return next(dropwhile(lambda mirror: mirror.rolled_back, self._from_rollback()), None)
+
+    def deletion_of(self, version: SecretVersion) -> Deletion:
+        """Return how a version was taken out of Vault, unless an operator chose it all the same."""
+        deletion = self.deletions.get(version.id, Deletion.NONE)
+        return Deletion.NONE if deletion == version.allowed else deletion
+
+    def why_withheld(self, version: SecretVersion) -> str | None:
+        """Return why the bridge gives a version to no further service (I15); None if it may."""
+        if deletion := self.deletion_of(version):
+            return f"{version.docker_name} is {deletion} in Vault"
+        if version.declared_unused:
+            return f"{version.docker_name} was declared unused, so its value may be revoked"
+        return None
 
     def _from_rollback(self) -> Iterator[SecretVersion]:
         return dropwhile(lambda mirror: not mirror.rolled_back, self.mirrors)
@@ -153,6 +169,7 @@ def find_target(
         number = version_of(document)
     else:
         number, current = secret.source.current(document, now)
+    deletions = _deletions((*mirrors, *others), world.vault, now)
     target = Target(
         secret=secret,
         mirrors=tuple(mirrors),
@@ -160,8 +177,9 @@ def find_target(
         vault_version=number,
         current=current if isinstance(current, Identity) else None,
         destroyed=frozenset(
-            mirror.id for mirror in mirrors if secret.source.is_destroyed(document, mirror.identity)
+            version.id for version in mirrors if deletions.get(version.id) == Deletion.DESTROYED
         ),
+        deletions=deletions,
     )
     if isinstance(document, Unreadable):
         again = world.vault.again if document.away else None
@@ -173,6 +191,23 @@ def find_target(
     if not isinstance(current, Identity):
         return _with_hold(target, *current)
     return _with_current(target, current, instance, world.swarm, memory)
+
+
+def _deletions(
+    versions: Iterable[SecretVersion], vault: VaultView, now: float
+) -> dict[str, Deletion]:
+    return {v.id: deletion for v in versions if (deletion := _deletion(v, vault, now))}
+
+
+def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
+    """Return what Vault says of a version, or else what it said last."""
+    if version.deletion == Deletion.DESTROYED:
+        return version.deletion  # a restore of Vault does not undo the decision that nobody has it
+    if vault.inferred:
+        return version.deletion
+    source = version.identity.source
+    answer = source.deletion_of(vault.at(source), version.identity, now)
+    return version.deletion if answer is None else answer
 
 
 def _with_current(

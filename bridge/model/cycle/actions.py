@@ -64,6 +64,10 @@ class CreateSecret:
             noted: its value is still in use then.
         files: The Docker secrets of those versions by file, by the version's id.
         keepable: Ids of the versions whose unchanged files services may keep.
+        kept: The Docker secrets that stand in for files of those, each with the name of the file.
+        preceding: The newest of the earlier versions; None for the first one, and for a copy.
+        unmirrored: The versions that directly precede this one in Vault and follow ``preceding``,
+            newest first.
     """
 
     secret: str
@@ -78,6 +82,9 @@ class CreateSecret:
     files: Mapping[str, Mapping[str, StoredFile]] = field(default_factory=dict)
     keepable: tuple[str, ...] = ()
     earlier_content: EarlierContent = field(default_factory=EarlierContent)
+    kept: tuple[tuple[str, StoredFile], ...] = ()
+    preceding: SecretVersion | None = field(default=None, repr=False, compare=False)
+    unmirrored: tuple[Identity, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -336,7 +343,8 @@ class RemoveSecret:
     Attributes:
         prunes: Source of the secret where it stays in the configuration: the versions that services
             may go back to are then kept. None where an operator has let go of the whole secret.
-        stray: Whether it is a file that no version names.
+        stray: Whether it is a file without the labels of a version.
+        one_file: Whether the other files of its version stay.
     """
 
     secret: str
@@ -346,6 +354,7 @@ class RemoveSecret:
     why: str
     prunes: Source | None = None
     stray: bool = False
+    one_file: bool = False
 
     @property
     def summary(self) -> str:

@@ -6,14 +6,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from bridge.model.configuration.probe import Verification
-from bridge.model.cycle.actions import Action, Chain, Tend, TendGeneration
+from bridge.model.cycle.actions import Action, Chain, RollService, Tend, TendGeneration
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
+from bridge.model.stored.marks import versions_in
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.vault.view import Seen
+from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -33,6 +35,7 @@ class Plan:
         seen: Why Vault's current versions cannot be used, by name of the secret, for the leader's
             heartbeat.
         rollouts: The status of each service that has or gets a secret, by its name.
+        unconfirmed: Ids of the generations whose credential is not known to be valid.
     """
 
     chains: tuple[Chain, ...]
@@ -47,6 +50,7 @@ class Plan:
     verifications: tuple[Verification, ...] = ()
     seen: Seen = field(default_factory=dict)
     rollouts: Mapping[str, RolloutStatus] = field(default_factory=dict)
+    unconfirmed: frozenset[str] = frozenset()
 
     @property
     def finished(self) -> bool:
@@ -77,6 +81,20 @@ def keeps_alive(chain: Chain) -> bool:
 def is_written(plan: Plan) -> bool:
     """Return whether a plan has more than renewals."""
     return not all(map(renews, plan.chains))
+
+
+def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
+    """Return the watched paths of the versions that a plan gives to services."""
+    paths: set[Source] = set()
+    for *_, action in plan.chains:
+        if not isinstance(action, RollService):
+            continue
+        for swap in action.swaps:
+            for version_id in (swap.to_id, *versions_in(swap.restore or ())):
+                version = world.swarm.mirror_by_id.get(version_id)
+                if version and not version.identity.source.leased:
+                    paths.add(version.identity.source)
+    return paths & world.vault.paths.keys()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -139,7 +139,7 @@ EVENTS: Mapping[Event, About] = {
     Event.PRUNED: About("info", "a Docker secret that nothing needs was removed", _VERSION),
     Event.STRAY_REMOVED: About(
         "info",
-        "a file that belongs to no version was removed, as after a crash between two creations",
+        "a single file was removed: of a destroyed version, or of none, as after a crash",
         ("secret", "docker_secret", "reason", "message"),
     ),
     Event.UNUSED: About(

@@ -18,22 +18,28 @@ from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_par
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
 from bridge.model.stored.requests import OperatorRequest, Request
+from bridge.model.stored.since import Since
 from bridge.model.text.times import instant, moment
+from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
     ADOPTED,
+    ALLOWED,
     ASIDE,
     ASKED,
     BLOCKED,
     CONTENT,
+    DELETION,
     END_ASKED,
     FAILED,
     FILE,
     GOOD,
     REMADE,
     REQUESTED,
+    RETIRED,
     ROLL,
     SAME,
     SHAPE,
+    SINCE,
     UNCHANGED,
     UNUSED,
     labels_by_service,
@@ -57,7 +63,11 @@ class SecretVersion:
         good: When all services had converged and baked on it, RFC 3339; empty until then.
         unused: Since when no service and no task refers to it, while a newer version is good,
             RFC 3339; else empty.
+        retired: The time that ``unused`` had when it was withdrawn; else empty.
+        deletion: Whether Vault had deleted or destroyed it when it last answered.
+        allowed: The deletion in spite of which an operator rolled back to it.
         same: Id of an earlier Docker secret with the same bytes; empty where none is known.
+        since: The version since which the content is the same; None if that is not known.
         asides: Marks that set it aside, by service id; the empty id is for all services.
         records: Roll records, by the id of the service that was rolled.
         leased: The credential that it holds, where it is a generation of one.
@@ -94,7 +104,11 @@ class SecretVersion:
     identity: Identity
     good: str = ""
     unused: str = ""
+    retired: str = ""
+    deletion: Deletion = Deletion.NONE
+    allowed: Deletion = Deletion.NONE
     same: str = ""
+    since: Since | None = None
     asides: Mapping[str, Quarantine] = field(default_factory=dict)
     records: Mapping[str, RollRecord] = field(default_factory=dict)
     leased: Leased | None = None
@@ -173,6 +187,11 @@ class SecretVersion:
     def rolled_back(self) -> bool:
         """Whether an operator has set it aside for all services."""
         return self.withdrawn and self.asides[""].by == By.OPERATOR
+
+    @property
+    def declared_unused(self) -> str:
+        """When the bridge said that its value may be revoked, even if it took that back since."""
+        return self.unused or self.retired
 
     @property
     def begun(self) -> bool:
@@ -324,7 +343,10 @@ class SecretVersion:
         return None if followed else asked
 
     def without_gone(self, services: Collection[str]) -> SecretVersion:
-        """Return the mirror without the marks and records of services that do not exist any more.
+        """Return the version without the marks and records of services that do not exist any more.
+
+        A failure outlives its service (I15). A suspect can no longer be tried alone there, so it
+        counts as failed.
 
         Args:
             services: Ids of those that exist.
@@ -332,7 +354,12 @@ class SecretVersion:
         if all(service in services for service in self.about):
             return self
         records = {s: record for s, record in self.records.items() if s in services}
-        asides = {s: mark for s, mark in self.asides.items() if not s or s in services}
+        asides = {}
+        for service_id, mark in self.asides.items():
+            if not service_id or service_id in services:
+                asides[service_id] = mark
+            elif mark.by in (By.FAILURE, By.SUSPECT) and not self.good:
+                asides[service_id] = replace(mark, by=By.FAILURE)
         blocks = {s: block for s, block in self.blocks.items() if s in services}
         return replace(self, records=records, asides=asides, blocks=blocks)
 
@@ -380,6 +407,13 @@ def quarantines_in(labels: Mapping[str, str]) -> dict[str, Quarantine]:
     }
 
 
+def _deletion(label: str, *, damaged: Deletion) -> Deletion:
+    try:
+        return Deletion(label)
+    except ValueError:
+        return damaged
+
+
 def _read(secret: DockerSecret) -> SecretVersion | None:
     labels = secret.labels
     origin = origin_of(labels)
@@ -398,7 +432,11 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         identity=origin.identity,
         good=labels.get(GOOD, ""),
         unused=labels.get(UNUSED, ""),
+        retired=labels.get(RETIRED, ""),
+        deletion=_deletion(labels.get(DELETION, ""), damaged=Deletion.DELETED),
+        allowed=_deletion(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME, ""),
+        since=Since.read(labels.get(SINCE, "")),
         asides=quarantines_in(marks) or _NONE,
         records=read_by_name(marks, ROLL, RollRecord.read) or _NONE,
         leased=Leased.read(labels),

@@ -2,19 +2,21 @@
 
 Mostly these are the same. But a version with several files has several Docker secrets, and with
 ``rollout.on_unchanged: skip`` the Docker secret of an earlier version stands in for a later one
-with the same content. After this step no rule needs to know either.
+with the same content. So does the file that is left of a destroyed version. After this step no
+rule needs to know either.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.marks import OF
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import FILE, UNCHANGED
+from bridge.model.versions.labels import FILE, INSTANCE, UNCHANGED
 
 
 def by_version(view: SwarmView) -> SwarmView:
@@ -22,12 +24,25 @@ def by_version(view: SwarmView) -> SwarmView:
     if not any(FILE in secret.labels or UNCHANGED in secret.labels for secret in view.secrets):
         return view
     owners = _Owners(view)
+    standing_in = frozenset(owners.standing_in())
     return replace(
         view,
         services=tuple(map(owners.service, view.services)),
         tasks=tuple(map(owners.task, view.tasks)),
-        standing_in=frozenset(owners.standing_in()),
+        standing_in=owners.versions_of(standing_in),
+        standing_in_files=standing_in,
+        needed_files=_named_files(view),
     )
+
+
+def _named_files(view: SwarmView) -> frozenset[str]:
+    named = set(view.used_ids)
+    for service in view.services:
+        named.update(service.previous or ())
+    for version in view.mirrors:
+        for record in version.records.values():
+            named.update(reference["SecretID"] for reference in record.before)
+    return frozenset(named)
 
 
 class _Owners:
@@ -36,6 +51,9 @@ class _Owners:
     def __init__(self, view: SwarmView) -> None:
         self._view = view
         self._made_for = {file.id: each for each in view.mirrors for file in each.files.values()}
+        self._secret_of = {id_: (v.instance, v.secret) for id_, v in self._made_for.items()}
+        for stray in view.strays:
+            self._secret_of[stray.id] = stray.labels.get(INSTANCE, ""), stray.labels[SECRET]
         self._known: dict[tuple[str, frozenset[str]], dict[str, str]] = {}
 
     def service(self, service: Service) -> Service:
@@ -43,13 +61,16 @@ class _Owners:
         references = tuple(self._reference(ref, versions) for ref in service.references)
         if previous:
             # A rollback by hand rejects the version that was rolled out, and any that was skipped.
-            own = (self._made_for[each].id for each in previous & self._made_for.keys())
+            own = self.versions_of(previous)
             previous = frozenset((*self._versions(service.id, previous).values(), *own))
         return replace(service, references=references, previous=previous)
 
     def task(self, task: Task) -> Task:
         ids = frozenset(self._versions(task.service_id, task.secret_ids).values())
         return task if ids == task.secret_ids else replace(task, secret_ids=ids)
+
+    def versions_of(self, file_ids: Iterable[str]) -> frozenset[str]:
+        return frozenset(self._made_for[each].id for each in file_ids if each in self._made_for)
 
     def standing_in(self) -> Iterator[str]:
         view = self._view
@@ -59,8 +80,12 @@ class _Owners:
         records = (record for mirror in view.mirrors for record in mirror.records.values())
         pairs += [(ref["SecretID"], ref[OF]) for r in records for ref in r.before if OF in ref]
         for docker_id, version_id in pairs:
-            if (own := self._made_for.get(docker_id)) and own.id != version_id:
-                yield own.id
+            if self._own_id(docker_id) != version_id:
+                yield docker_id
+
+    def _own_id(self, docker_id: str) -> str:
+        version = self._made_for.get(docker_id)
+        return version.id if version else docker_id
 
     def _reference(self, ref: Reference, versions: Mapping[str, str]) -> Reference:
         secret, version_id = self._view.secret_by_id.get(ref.secret_id), versions[ref.secret_id]
@@ -72,15 +97,14 @@ class _Owners:
         """Return the version's id for each Docker secret of a spec or task; others keep theirs."""
         if (service_id, held) not in self._known:
             found = self._known[service_id, held] = {each: each for each in held}
-            ours = {each: self._made_for[each] for each in held & self._made_for.keys()}
-            for secret, ids in grouped(
-                ((v.instance, v.secret), i) for i, v in ours.items()
-            ).items():
+            ours = grouped((self._secret_of[each], each) for each in held & self._secret_of.keys())
+            for secret, ids in ours.items():
                 same = (v for v in self._view.mirrors_of(*secret) if v.unchanged.issuperset(ids))
                 later = [version for version in same if _may_count(version, service_id)]
-                settled = all(_is_settled(ours[each], service_id) for each in ids)
+                own = (self._made_for[each] for each in ids if each in self._made_for)
+                settled = all(_is_settled(version, service_id) for version in own)
                 newest = max(later, key=lambda v: v.created, default=None) if settled else None
-                found |= {each: (newest or ours[each]).id for each in ids}
+                found |= {each: newest.id if newest else self._own_id(each) for each in ids}
         return self._known[service_id, held]
 
 

@@ -14,6 +14,7 @@ from typing import TypeVar
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, is_part
+from bridge.model.stored.marks import By
 from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.verdicts import Refusal, Verdict
@@ -82,6 +83,10 @@ class SwarmView:
         container: Id of the container that this bridge runs in; empty where it runs in none.
         standing_in: Ids of the versions whose Docker secrets something has, or may go back to, in
             place of a later version with the same content: see ``by_version``.
+        standing_in_files: Ids of those Docker secrets themselves.
+        needed_files: Ids of the Docker secrets that a spec, previous spec, unfinished task or roll
+            record names. Empty unless some version has several files or is skipped.
+        node_names: Host names by the node's id.
     """
 
     as_of: float
@@ -102,6 +107,9 @@ class SwarmView:
     unclear: frozenset[str] = frozenset()
     container: str = ""
     standing_in: frozenset[str] = frozenset()
+    standing_in_files: frozenset[str] = frozenset()
+    needed_files: frozenset[str] = frozenset()
+    node_names: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def blind(self) -> bool:
@@ -117,8 +125,8 @@ class SwarmView:
     def mirrors(self) -> tuple[SecretVersion, ...]:
         """Docker secrets that a bridge made, of any instance.
 
-        Without the marks and records of services that do not exist any more: the engine never uses
-        an id for a second time.
+        Of services that do not exist any more only failures are left: the engine never uses an id
+        for a second time.
         """
         read = tuple(m for secret in self.secrets if (m := SecretVersion.read(secret)))
         read = tuple(m.with_parts_in(self.secret_by_id) if m.parts else m for m in read)
@@ -131,6 +139,14 @@ class SwarmView:
         """Return the ids of the services that a version's labels name and this read lacks."""
         missing = (id_ for id_ in version.about if id_ not in self.service_by_id)
         return frozenset(() if self.blind else missing) - self.unclear
+
+    def failure_on_removed(self, version: SecretVersion) -> str | None:
+        """Return why a version failed on a service that was removed since; None if it did not."""
+        if not version.quarantined:
+            return None
+        gone = self.gone_services(version)
+        failures = version.quarantines(By.FAILURE)
+        return next((why for service_id, why in failures.items() if service_id in gone), None)
 
     def wish_to(self, do: Do, name: str) -> OperatorRequest | None:
         """Return the wish for a secret if it is of this command, and was not refused."""
@@ -193,7 +209,11 @@ class SwarmView:
     def litter(self, instance: str) -> list[DockerSecret]:
         """Return the strays of one bridge that nothing can need."""
         own = (stray for stray in self.strays if stray.labels.get(INSTANCE) == instance)
-        return [s for s in own if not (self.blind or self.torn or s.id in self.needed_ids)]
+        return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
+
+    def may_remove(self, file_id: str) -> bool:
+        """Return whether nothing names the Docker secret of one file, whatever its version (I1)."""
+        return not (self.blind or self.torn or file_id in self.needed_files)
 
     def holder_of(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret that keeps a bridge from a name; litter is removed first."""

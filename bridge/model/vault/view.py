@@ -71,8 +71,8 @@ class VaultView:
         unusable: Where Vault was not asked: why its version of a secret cannot be used, by the
             secret's name, as far as that bridge has told it. Another secret of the path may well
             have it.
-        triggered: ``created_time`` of the newest version of ``poll.trigger`` that was seen. The
-            paths that it names may not have been read yet.
+        triggered: ``created_time`` of the newest version of ``poll.trigger`` that a cycle
+            answers: the paths that it names, their leases and the swarm were read after it.
     """
 
     as_of: float

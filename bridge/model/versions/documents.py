@@ -4,8 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 
 from bridge.model.reasons import VAULT_AWAY, Reason
+
+
+class Deletion(StrEnum):
+    """Whether a version was taken out of Vault."""
+
+    NONE = ""
+    DELETED = "deleted"  # by `vault kv delete`, or with its whole path
+    DESTROYED = "destroyed"
 
 
 @dataclass(frozen=True, slots=True)

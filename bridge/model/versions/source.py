@@ -21,7 +21,7 @@ from typing import Any, ClassVar, Protocol
 
 from bridge.model.reasons import Reason
 from bridge.model.text.times import instant
-from bridge.model.versions.documents import CredentialState, Document, Unreadable
+from bridge.model.versions.documents import CredentialState, Deletion, Document, Unreadable
 
 _KINDS: list[type[Source]] = []
 
@@ -153,6 +153,13 @@ class Source(ABC):
         """Return whether Vault tells that a mirrored version was destroyed."""
         del document, version
         return False
+
+    def deletion_of(
+        self, document: Document | Unreadable, version: Identity, now: float
+    ) -> Deletion | None:
+        """Return whether a mirrored version was taken out of Vault; None if Vault does not say."""
+        del document, version, now
+        return None
 
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None

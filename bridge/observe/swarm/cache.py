@@ -3,6 +3,8 @@
 The engine sends an event for each change of a service, a Docker secret, a config or a node, but not
 for changes of tasks. So between two whole looks the bridge only asks about objects that an event
 named, and about services whose tasks are being replaced. In an idle swarm that is nothing.
+A service that was rotated lately may still crash on its new value, so its tasks are read every
+``RECENT`` seconds (I16).
 
 Events are only hints: the engine forgets them when it restarts, and may lose some when the managers
 elect another leader. So everything is looked at again
@@ -24,15 +26,21 @@ import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from math import ceil, inf
 from typing import Any
 
 from bridge.model.swarm.by_version import by_version
-from bridge.model.swarm.service import MOVING, Service, Task
+from bridge.model.swarm.service import LATELY, MOVING, Service, Task
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 from bridge.model.versions.names import state_config_name
 
 WHOLE = 60.0
 """Seconds after which everything is looked at again."""
+
+RECENT, RECENT_AT_MOST = 3.0, 15.0
+"""Seconds between two reads of the services that were rotated lately: for each ``MOST_SERVICES``
+of them, and at most."""
 
 MOST_SERVICES = 50
 MOST_SECRETS = 10
@@ -131,6 +139,8 @@ class SwarmCache:
         self._lock = threading.Lock()
         self._seen: Seen | None = None
         self._whole_at = 0.0
+        self._recent: frozenset[str] = frozenset()
+        self._recent_at = 0.0
         self._listening = self._stopped = False
         self._outdated = _Outdated()
 
@@ -152,6 +162,15 @@ class SwarmCache:
             self._outdated.take(event, self._instance)
 
     # --- from the thread that looks ---------------------------------------------------------------
+
+    @property
+    def due(self) -> float:
+        """When to read the services that were rotated lately; infinity if there are none."""
+        if not self._recent:
+            return inf
+        # So many are read with the whole swarm, which takes longer.
+        batches = ceil(len(self._recent) / MOST_SERVICES)
+        return self._recent_at + min(RECENT * batches, RECENT_AT_MOST)
 
     def forget(self) -> None:
         """Make the next look a whole one."""
@@ -178,6 +197,9 @@ class SwarmCache:
         if now >= self._whole_at + WHOLE or seen.view.unread:
             return None
         outdated.services |= moving(seen.by_version, self._instance)
+        if now >= self.due:
+            outdated.services |= self._recent
+            self._recent_at = now
         if outdated.is_much:
             return None
         return seen, Again(
@@ -194,7 +216,8 @@ class SwarmCache:
         """
         self._seen = seen
         if now is not None:
-            self._whole_at = now
+            self._whole_at = self._recent_at = now
+            self._recent = rotated_lately(seen.by_version, self._instance)
 
 
 def moving(view: SwarmView, instance: str) -> frozenset[str]:
@@ -221,6 +244,25 @@ def moving(view: SwarmView, instance: str) -> frozenset[str]:
         and not own.isdisjoint(_held(service, view.tasks_by_service.get(service.id, ())))
     }  # 3
     return frozenset(rolled | proving | unsettled)
+
+
+def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
+    """Return the ids of the services that got another version within ``LATELY`` seconds.
+
+    It counts from when the version became good. A first version replaces no value.
+    """
+    rotated = set()
+    for version in view.mirrors:
+        if version.instance != instance:
+            continue
+        if version.good and view.as_of - moment(version.good) >= LATELY:
+            continue
+        has_former = len(view.mirrors_of(instance, version.secret)) > 1
+        for service in view.services_by_secret.get(version.id, ()):
+            replaced_a_file = not (service.previous or frozenset()) <= service.secret_ids
+            if service.desired_tasks and not service.reruns and (has_former or replaced_a_file):
+                rotated.add(service.id)
+    return frozenset(rotated)
 
 
 def is_settled(service: Service, tasks: Iterable[Task]) -> bool:

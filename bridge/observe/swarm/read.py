@@ -113,6 +113,7 @@ def _see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
         **_state(config),
         unread=(*odd_secrets, *odd_services, *odd_tasks, *odd_nodes),
         nodes=surroundings_of(raw_nodes),
+        node_names=dict(_each("node", raw_nodes, _node_name)[0]),
         unclear=frozenset(after) - {service.id for service in services if service},
     )
     return Seen(view, down, known, after | dict(secret_indexes))
@@ -276,6 +277,10 @@ def _state_labels(config: Json | None) -> Mapping[str, str] | None:
 def _node(raw: Json) -> tuple[str, bool]:
     """Return a node's id, and whether it is down."""
     return _text(raw["ID"]), _text(raw["Status"]["State"]) == "down"
+
+
+def _node_name(raw: Json) -> tuple[str, str]:
+    return _text(raw["ID"]), _text(raw["Description"]["Hostname"])
 
 
 def _secret(raw: Json, instance: str) -> DockerSecret:

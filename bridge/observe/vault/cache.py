@@ -149,6 +149,10 @@ class VaultAnswers:
         """Return the paths that were changed in Vault, by answers that are not noted yet."""
         return [s for s, found in seen.items() if _is_change(found, self._seen.get(s))]
 
+    def was_read_since(self, source: Source, since: float) -> bool:
+        """Return whether the answer in use is that recent; one that is not followed needs none."""
+        return source not in self._followed or self._asked.get(source, -_NEVER) >= since
+
     def is_outdated(self, source: Source, started: float) -> bool:
         """Return whether something that was read at this time has to be read again."""
         return started < self._not_before.get(source, started)

@@ -1,17 +1,20 @@
 """Reads ``poll.trigger``: a KV v2 path whose field ``paths`` names what to read at once.
 
-It only brings reads forward, so whatever is lost or not understood stands for all paths. Its
-content is never logged, since somebody may write a secret there by mistake.
+It brings reads forward, and the heartbeat tells which write they answer. Whatever is lost or not
+understood stands for all paths. Its content is never logged, since somebody may write a secret
+there by mistake.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from bridge.errors import NOT_UNDERSTOOD, VaultRefused, VaultUnreachable
+from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Trigger
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Prefix, Source
@@ -75,6 +78,56 @@ class TriggerReader:
             return _names(vault.kv.read_version(self._path, version))
         except VaultRefused:
             return set()
+
+
+@dataclass(frozen=True, slots=True)
+class _Question:
+    created: str
+    seen_at: float
+    unread: list[Source]
+
+
+class Questions:
+    """Follows each write to the trigger until its sources were read again (I16).
+
+    Attributes:
+        answered: Vault's ``created_time`` of the newest write for which they were; else empty.
+    """
+
+    def __init__(self, desired: Desired) -> None:
+        self.answered = ""
+        self._rotations = [(s.lease.rotate_on, s.source) for s in desired.secrets if s.leased]
+        self._open: deque[_Question] = deque()
+        self._read: set[Source] = set()
+
+    def with_rotated(self, named: list[Source]) -> list[Source]:
+        """Add the roles whose ``rotate_on`` is named: that path stands for their credentials."""
+        paths = set(named)
+        return named + [role for rotate_on, role in self._rotations if rotate_on in paths]
+
+    def add(self, created: str, sources: Iterable[Source], now: float) -> None:
+        """Follow a write that was seen just now."""
+        unread = set(sources)
+        if len(self._open) >= MOST_VERSIONS:  # as while Vault answers for nothing else
+            unread.update(self._open.pop().unread)
+        self._open.append(_Question(created, now, list(unread)))
+
+    def settle(self, was_read_since: Callable[[Source, float], bool]) -> bool:
+        """Close the writes whose sources were read, in their order; return whether any was."""
+        before = self.answered
+        while self._open:
+            question = self._open[0]
+            while question.unread and was_read_since(question.unread[-1], question.seen_at):
+                self._read.add(question.unread.pop())
+            if question.unread:
+                break
+            self.answered = self._open.popleft().created
+        return self.answered != before
+
+    def take_sources(self) -> set[Source]:
+        """Return the sources that were read for a write since the previous call."""
+        sources, self._read = self._read, set()
+        return sources
 
 
 def _names(version: Mapping[str, Any]) -> set[str]:

@@ -87,7 +87,8 @@ class VaultWatcher:
         self._recent, self._throttle = RecentChanges(), Throttle()
         self._failing: set[Source] = set()
         self._named: set[Source] = set()
-        self._triggered, self._has_changed = "", False
+        self._questions = trigger.Questions(desired)
+        self._has_changed = False
         self._units, self._logins = Units(self._sources), 0
         self._fresh_from, self._stale = 0.0, set[Source]()
         units = self._units.at(clock.boot())
@@ -132,6 +133,11 @@ class VaultWatcher:
             asked, self._lookups_asked = self._lookups_asked, False
             return asked
 
+    def take_triggered(self) -> set[Source]:
+        """Return the sources that were read for the trigger since the previous call."""
+        with self._changed:
+            return self._questions.take_sources()
+
     @property
     def due(self) -> float | None:
         """When the next request is due, on the boot clock; None while threads watch."""
@@ -144,7 +150,9 @@ class VaultWatcher:
             ahead = self._clock.ahead
             again = self._schedule.resumes + ahead if self._answers.down else None
             view = self._answers.view(ahead, again)
-            return replace(view, triggered=self._triggered) if self._triggered else view
+            self._questions.settle(self._answers.was_read_since)
+            answered = self._questions.answered
+            return replace(view, triggered=answered) if answered else view
 
     def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what is known, for a command beside this bridge; None while no threads watch.
@@ -159,25 +167,32 @@ class VaultWatcher:
         with self._changed:
             if not (self._active and self._watched):
                 return None
-            began = self._clock.boot()
             quick = self._schedule.count <= patience * self._max_rps * MOST_OF_RPS
-            known = set(self._sources)
-            self._fresh_from = began
-            # Another command may still be waiting for its own.
-            self._stale = known if quick else known.intersection((*again, *self._stale))
-            self._wait_for_stale(began + patience)
-            if self._answers.release(inf):
-                self._ring()
+            self._await_answers(self._sources if quick else again, patience)
         return self.view()
 
-    def _wait_for_stale(self, end: float) -> None:
-        self._schedule.want(self._stale, self._fresh_from)
+    def read_again(self, sources: Collection[Source], timeout: float) -> None:
+        """Read these now, and wait for the answers unless Vault is down. Raises ``Cancelled``."""
+        with self._changed:
+            if self._watched:
+                self._await_answers(sources, timeout)
+                return
+            self._schedule.want(sources, self._clock.boot())
+        self.catch_up()
+
+    def _await_answers(self, sources: Collection[Source], timeout: float) -> None:
+        began = self._fresh_from = self._clock.boot()
+        # Another caller may still be waiting for its own.
+        self._stale = set(self._sources).intersection((*sources, *self._stale))
+        self._schedule.want(self._stale, began)
         self._changed.notify_all()
         while self._stale and not self._answers.down:
-            left = end - self._clock.boot()
+            left = began + timeout - self._clock.boot()
             if left <= 0:
-                return
+                break
             self._answered.wait(left)
+        if self._answers.release(inf):
+            self._ring()
 
     def want(self, sources: Iterable[Source], seconds: float) -> None:
         """Read these within so many seconds, and wake the loop with the answers."""
@@ -383,7 +398,7 @@ class VaultWatcher:
 
     def _fire(self, writes: trigger.Writes) -> None:
         """Read at once what the trigger asks for, the paths that it names first."""
-        named = trigger.named(writes.names, self._sources)
+        named = self._questions.with_rotated(trigger.named(writes.names, self._sources))
         with self._changed:
             now = self._clock.boot()
             asked = self._sources if writes.everything else named
@@ -392,7 +407,7 @@ class VaultWatcher:
             self._schedule.hurry(now)
             self._named.update(named)
             self._lookups_asked |= any(source.leased for source in asked)
-            self._triggered = writes.created
+            self._questions.add(writes.created, asked, now)
             self._changed.notify_all()
         self._log.info(
             Event.TRIGGERED, message=f"reading {len(asked)} of {len(self._sources)} paths"
@@ -427,7 +442,8 @@ class VaultWatcher:
                 outdated = [s for s in unit if self._answers.is_outdated(s, started)]
                 self._schedule.want(outdated, now)
                 self._read_sooner(unit, seen, started)
-            wakes = news or self._tells_first(now)
+            answers_trigger = self._questions.settle(self._answers.was_read_since)
+            wakes = news or answers_trigger or self._tells_first(now)
             if self._answers.complete or awaited:
                 self._answered.notify_all()
         if wakes:

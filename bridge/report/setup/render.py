@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.encode.yaml import dump_compose
@@ -17,6 +17,7 @@ from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import Deletion
 from bridge.model.versions.names import name_of_file
 from bridge.report.setup.stack_file import Stack
 
@@ -51,17 +52,30 @@ class Names:
 
 
 def current_names(desired: Desired, swarm: SwarmView) -> Names:
-    """Return the newest versions that are neither set aside for a service nor ended."""
+    """Return the newest versions that are neither set aside for a service, ended nor withheld."""
     found: dict[str, SecretVersion] = {}
     for secret in desired.secrets:
         own = swarm.mirrors_of(desired.instance, secret.name)
-        usable = (m for m in own if m.identity.source == secret.source and not m.quarantined)
-        newest = next((m for m in usable if not (m.leased and m.leased.over)), None)
+        own = tuple(version for version in own if version.identity.source == secret.source)
+        newest = next((version for version in own if _may_be_deployed(version, own, swarm)), None)
         for file, name in secret.names.items():
             if newest and file in newest.files:
                 found[name] = replace(newest, docker_name=_name_in_use(newest, file, swarm))
     names = (name for secret in desired.secrets for name in secret.names.values())
     return Names(found, tuple(name for name in names if name not in found))
+
+
+def _may_be_deployed(
+    version: SecretVersion, own: Sequence[SecretVersion], swarm: SwarmView
+) -> bool:
+    if version.quarantined or (version.leased and version.leased.over):
+        return False
+    if version.declared_unused:
+        return False
+    if version.deletion in (Deletion.NONE, version.allowed):
+        return True
+    # A deploy with it changes nothing if all services have it already (I9).
+    return {each.id for each in own if each.id in swarm.services_by_secret} == {version.id}
 
 
 def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:

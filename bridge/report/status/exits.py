@@ -23,6 +23,8 @@ def exit_code(found: Plan | Forecast) -> Exit:
 def _failures(plan: Plan) -> Iterator[Reason]:
     """Yield why services fail; one whose rollback is due is only ``Rolling`` by its state."""
     for condition in plan.conditions:
+        if condition.state == State.DEGRADED:
+            yield condition.reason  # its service may have been removed
         for service in condition.services:
             rollout = plan.rollouts.get(service.name)
             if service.state == State.DEGRADED:

@@ -69,8 +69,12 @@ def _versions(mirrors: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Ma
         if (asked := mirror.asked) and not mirror.withdrawn:
             what = f"{_who(asked.by)}: {asked.do} of {version}, which services follow"
             yield Mark(what, known_moment(asked.at), asked.why)
+        if mirror.deletion:
+            yield Mark(f"{version} is {mirror.deletion} in Vault", None, "")
         for each in VersionHistory(mirror).setbacks():
             service = swarm.service_by_id.get(each.service_id)
             name = service.name if service else each.service_id
+            if each.service_id in swarm.gone_services(mirror):
+                name = "a removed service"
             place = f"{version} on {name}" if name else version
             yield Mark(f"{place} {each.what}", known_moment(each.at), each.why)

@@ -80,7 +80,7 @@ def _versions(mirrors: Sequence[SecretVersion], swarm: SwarmView, now: float) ->
     for mirror in mirrors:
         table.add_row(
             f"v{mirror.identity.version}",
-            "\n".join(file.name for file in mirror.files.values()),
+            ", ".join(file.name for file in mirror.files.values()),
             mirror.identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(mirror.created, now)} ago",
             standing(mirror) + (", unchanged" if mirror.content_dates.unchanged else ""),

@@ -7,9 +7,12 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from bridge.model.reasons import Reason
-from bridge.model.versions.documents import Document, KvDocument, KvVersion, Unreadable
+from bridge.model.text.times import instant
+from bridge.model.versions.documents import Deletion, Document, KvDocument, KvVersion, Unreadable
 from bridge.model.versions.source import Identity, Prefix, Source, StoredLease, StoredVersion
 from bridge.sources.database.source import DatabaseRole
+
+_PATH_GONE = (Reason.PATH_MISSING, Reason.MOUNT_MISSING)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -84,11 +87,28 @@ class KvPath(Source):
 
     def is_destroyed(self, document: Document | Unreadable | None, version: Identity) -> bool:
         """Return whether Vault reports that this version of this life of the path was destroyed."""
+        listed = _listed(document, version)
+        return listed is not None and listed.destroyed
+
+    def deletion_of(
+        self, document: Document | Unreadable, version: Identity, now: float
+    ) -> Deletion | None:
+        """Return None for a version lost to ``max_versions`` or a restore: nobody chose that."""
+        if version.by_hand:
+            return None
+        if isinstance(document, Unreadable) and document.reason in _PATH_GONE:
+            return Deletion.DELETED
         if not isinstance(document, KvDocument):
-            return False
-        seen = document.versions.get(version.version)
-        same = document.path_created == version.path_created
-        return bool(same and seen and seen.created == version.created and seen.destroyed)
+            return None
+        listed = _listed(document, version)
+        if listed is None:
+            written_anew = instant(document.path_created) > instant(version.path_created)
+            return Deletion.DELETED if written_anew else None
+        if listed.destroyed:
+            return Deletion.DESTROYED
+        if listed.deletion_time is not None and listed.deletion_time <= now:
+            return Deletion.DELETED
+        return Deletion.NONE
 
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
@@ -114,6 +134,14 @@ class KvPath(Source):
         """
         mount, _, _ = leased.lease.partition(f"/creds/{leased.role}/")
         return DatabaseRole(self.namespace, mount, leased.role).lease_role(leased)
+
+
+def _listed(document: Document | Unreadable | None, version: Identity) -> KvVersion | None:
+    """Return the metadata of this very version, and not of another one with its number (I12)."""
+    if not isinstance(document, KvDocument) or document.path_created != version.path_created:
+        return None
+    listed = document.versions.get(version.version)
+    return listed if listed and listed.created == version.created else None
 
 
 @dataclass(frozen=True, slots=True, order=True)

@@ -241,7 +241,7 @@ def test_a_lead_that_begins_anew_forgets_what_was_seen_before(scene: _Scene) -> 
     assert scene.bridge.vault_due > scene.clock()
     assert scene.bridge.lead()
     scene.bridge.step()
-    assert scene.vault.asked == asked + 1
+    assert scene.vault.asked == asked + 2  # once more before the update
 
 
 def test_a_plan_changes_nothing_and_looks_twice_where_a_path_seems_gone(scene: _Scene) -> None:

@@ -333,9 +333,9 @@ def test_a_bake_longer_than_the_timeout_is_no_failure() -> None:
     assert plan.conditions[0].reason == Reason.BAKING
 
 
-def test_the_failure_of_a_service_that_is_gone_holds_nobody() -> None:
+def test_the_fault_of_a_service_that_is_gone_holds_nobody() -> None:
     """A stack that was removed and deployed again has services of other ids."""
-    labels = aside(By.FAILURE, "a-former-one")
+    labels = aside(By.SERVICE, "a-former-one")
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     plan = plan_of(desired_of("b"), world_of(document(2), secrets, [service_of("b", "db_v1")]))
     assert rolls(plan).keys() == {"b"}

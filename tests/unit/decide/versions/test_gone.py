@@ -26,7 +26,8 @@ from tests.unit.decide.rollout.test_status import GOOD, open_roll
 DONE = RollRecord(
     before=(), index=5, at="2026-11-03T00:00:00Z", done="2026-11-03T00:01:00Z"
 ).write()
-ASIDE = Quarantine(By.FAILURE, "2026-11-03T00:00:00Z", "died").write()
+ASIDE = Quarantine(By.SERVICE, "2026-11-03T00:00:00Z", "died").write()
+"""The service's own fault. A failure of the version stays: see ``test_withheld``."""
 
 
 def dropped(plan: Plan) -> list[tuple[str, set[str]]]:

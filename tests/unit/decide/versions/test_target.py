@@ -22,7 +22,7 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.service import UpdateState
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Unreadable
-from bridge.model.versions.labels import UNUSED, labels_of
+from bridge.model.versions.labels import DELETION, UNUSED, labels_of
 from bridge.model.versions.names import names_of
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
@@ -30,6 +30,7 @@ from tests.support.builders import (
     BORN,
     NOW,
     PATH,
+    actions_of,
     after,
     created,
     desired_of,
@@ -92,7 +93,9 @@ def test_what_went_missing_holds_and_changes_nothing(
     later = replace(world, vault=replace(world.vault, as_of=NOW + 1))
     proved, _ = after(desired_of("api"), later, memory=remember_once(desired_of("api"), world))
     for each in (first, plan, proved):
-        assert not each.chains
+        assert [(list(note.put), note.drop) for note in actions_of(each, Annotate)] == [
+            ([DELETION], frozenset()) for _ in each.chains
+        ]
     assert proved.conditions[0].state == State.HELD
     assert proved.conditions[0].reason == reason
     doubtful = reason in (Reason.PATH_MISSING, Reason.VERSION_WENT_BACK)

@@ -13,7 +13,7 @@ from bridge.model.reasons import State
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import Service, Task, UpdateState
-from bridge.model.versions.labels import SAME, UNUSED
+from bridge.model.versions.labels import RETIRED, SAME, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -53,7 +53,7 @@ def test_the_value_of_the_newest_version_is_in_use_in_whichever_version() -> Non
     """Another field of the path was changed, or Vault has a former value again."""
     same = {**GOOD, SAME: "id-db_v1"}
     assert _noted(_plan(API, second=same)) == []
-    assert _noted(_plan(API, first={UNUSED: "t"}, second=same)) == [("db_v1", [], [UNUSED])]
+    assert _noted(_plan(API, first={UNUSED: "t"}, second=same)) == [("db_v1", [RETIRED], [UNUSED])]
     chain = [secret_of(1, labels=GOOD), secret_of(2, labels=same)]
     chain.append(secret_of(3, labels={**GOOD, SAME: "id-db_v2"}))
     chain.append(secret_of(4, labels=GOOD))
@@ -67,7 +67,7 @@ def test_who_needs_a_way_back_is_not_told_to_retire_the_former_value() -> None:
     crashed = task_of(API, "db_v2", number=2, state="failed", desired_state="shutdown")
     for age, first, noted in (
         (60.0, {}, []),
-        (60.0, {UNUSED: "t"}, [("db_v1", [], [UNUSED])]),
+        (60.0, {UNUSED: "t"}, [("db_v1", [RETIRED], [UNUSED])]),
         (6000.0, {}, [("db_v1", [UNUSED], [])]),
     ):
         tasks = [task_of(API, "db_v2"), replace(crashed, seen=NOW - age)]
@@ -105,7 +105,9 @@ def test_what_swarm_may_roll_back_to_is_needed(state: UpdateState) -> None:
     moved = replace(API, update=state, previous=frozenset({"id-db_v1"}))
     tasks = [task_of(API, "db_v2", state="starting")]
     assert _noted(_plan(moved, tasks=tasks)) == []
-    assert _noted(_plan(moved, tasks=tasks, first={UNUSED: "t"})) == [("db_v1", [], [UNUSED])]
+    assert _noted(_plan(moved, tasks=tasks, first={UNUSED: "t"})) == [
+        ("db_v1", [RETIRED], [UNUSED])
+    ]
     over = replace(moved, update=UpdateState.COMPLETED)  # the engine keeps its PreviousSpec
     assert _noted(_plan(over)) == [("db_v1", [UNUSED], [])]
 
@@ -122,13 +124,15 @@ def test_nothing_is_said_before_the_newer_one_is_good() -> None:
 
 def test_what_is_used_again_is_taken_back() -> None:
     back = service_of("back", "db_v1", runs_once=True)
-    assert _noted(_plan(API, back, first={UNUSED: "t"})) == [("db_v1", [], [UNUSED])]
+    assert _noted(_plan(API, back, first={UNUSED: "t"})) == [("db_v1", [RETIRED], [UNUSED])]
 
 
 def test_what_an_operator_rolled_back_to_is_used_again() -> None:
     aside = {"vault-bridge.aside": Quarantine(By.OPERATOR, "t", "it leaks").write()}
     back = service_of("api", "db_v1")
-    assert _noted(_plan(back, first={UNUSED: "t"}, second=aside)) == [("db_v1", [], [UNUSED])]
+    assert _noted(_plan(back, first={UNUSED: "t"}, second=aside)) == [
+        ("db_v1", [RETIRED], [UNUSED])
+    ]
 
 
 @pytest.mark.parametrize("on", [API, OLD], ids=["before-the-roll-back", "after-it"])
@@ -136,7 +140,7 @@ def test_it_is_withdrawn_when_services_go_back_to_it(on: Service) -> None:
     """Whoever retired its value now, as `status` suggested before, would lock them out."""
     aside = Quarantine(By.OPERATOR, "2026-01-01T00:00:00Z", "it lacks a right").write()
     plan = _plan(on, first={UNUSED: "t"}, second={**GOOD, aside_label(): aside})
-    assert _noted(plan) == [("db_v1", [], [UNUSED])]
+    assert _noted(plan) == [("db_v1", [RETIRED], [UNUSED])]
 
 
 def test_only_what_services_went_back_to_is_withdrawn() -> None:
@@ -146,7 +150,7 @@ def test_only_what_services_went_back_to_is_withdrawn() -> None:
     secrets = [secret_of(n, labels=noted) for n in (1, 2)]
     secrets.append(secret_of(3, labels={**GOOD, aside_label(): aside}))
     world = world_of(document(3), secrets, [service_of("api", "db_v2")])
-    assert _noted(plan_of(desired_of("api"), world)) == [("db_v2", [], [UNUSED])]
+    assert _noted(plan_of(desired_of("api"), world)) == [("db_v2", [RETIRED], [UNUSED])]
 
 
 @pytest.mark.parametrize(
@@ -179,7 +183,7 @@ def test_another_secret_of_the_path_may_need_the_value(
     world = world_of(document(3), secrets, services, pauses={"pw": Pause("t", "x", "me")})
     desired = desired_of(secrets=[wanted("dsn", "api"), wanted("pw", "web")])
     noted = [note for note in _noted(plan_of(desired, world)) if note[0].startswith("dsn")]
-    due: list[Any] = [("dsn_v1", [], [UNUSED])] if first else []
+    due: list[Any] = [("dsn_v1", [RETIRED], [UNUSED])] if first else []
     due += [] if aside else [("dsn_v2", [UNUSED], [])]
     assert sorted(noted) == due
 

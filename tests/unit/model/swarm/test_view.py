@@ -12,7 +12,7 @@ from tests.support.builders import NOW, secret_of, service_of
 
 KEPT = {
     f"{ROLL}id-gone": RollRecord(before=(), index=9, at="t").write(),
-    aside_label("id-gone"): Quarantine(By.FAILURE, "t", "died").write(),
+    aside_label("id-gone"): Quarantine(By.SERVICE, "t", "died").write(),
     aside_label("id-api"): Quarantine(By.FAILURE, "t", "died").write(),
 }
 

@@ -1,0 +1,45 @@
+"""Finds since which version the content of a new one has been the same."""
+
+from __future__ import annotations
+
+from bridge.apply.contents import Data
+from bridge.errors import ContentRefused, VaultError
+from bridge.model.content.payload import render_files
+from bridge.model.cycle.actions import CreateSecret
+from bridge.model.stored.since import Since
+from bridge.model.versions.source import Identity
+from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
+
+
+def since_of(vault: Vault, action: CreateSecret, data: Data, same: str | None) -> Since | None:
+    """Return the first of the consecutive versions with this content; None if none was mirrored.
+
+    Args:
+        same: Id of the newest earlier Docker secret with the same bytes.
+    """
+    if action.preceding is None:
+        return None
+    preceding, first = action.preceding, action.identity
+    # A rotation and a patch between two polls leave the rotation's own version unmirrored.
+    for version in action.unmirrored:
+        if not _has_content(vault, version, action, data):
+            break
+        first = version
+    if same == preceding.id and _directly_follows(first, preceding.identity):
+        return preceding.since or Since(preceding.identity.version, preceding.identity.created)
+    return Since(first.version, first.created, rotated=same is None)
+
+
+def _directly_follows(version: Identity, other: Identity) -> bool:
+    same_life = (version.source, version.path_created) == (other.source, other.path_created)
+    return same_life and version.version == other.version + 1
+
+
+def _has_content(vault: Vault, version: Identity, action: CreateSecret, data: Data) -> bool:
+    try:
+        fields = kind_of(version.source).read_version(vault, version)
+        files = render_files(fields, action.content) if fields else {}
+    except (VaultError, ContentRefused):
+        return False  # this must never hold up a rotation
+    return bool(files) and all(files[file].reveal() == data[file].reveal() for file in data)

@@ -1,0 +1,110 @@
+"""The evidence behind ``good`` and ``unused``: which files were tried, and which values are needed.
+
+Labels, ``status`` and the status in Vault all ask here, so that they agree (I16).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.view import SwarmView
+
+
+def needed_values(
+    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView, now: float
+) -> set[str]:
+    """Return the ids of the older versions whose value is in use, or may be needed again."""
+    if failed_lately(newest, swarm, now):
+        return {version.id for version in older}  # the newest may yet turn out to be bad
+    same = same_content(newest, older)
+    needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}
+    if newest.quarantined:
+        # Services are about to leave it, and whoever revoked the value before would lock them out.
+        needed.update([version.id for version in older if not version.quarantined][:1])
+    return needed
+
+
+def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
+    # This includes tasks on a node that is down, rollback targets, and other secrets of the path.
+    if version.identity in swarm.identities_in_use:
+        return True
+    # A skipped service may keep a file for ever; that counts once the newest version replaces it.
+    kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
+    return not newest.unchanged.issuperset(kept)
+
+
+def same_content(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+    """Return the ids of the versions with the bytes of the newest, as after a patch beside them.
+
+    Each names another with the same bytes: an earlier one, or if it was adopted, Vault's version.
+    """
+    same = {newest.id, newest.same}
+    for version in older:
+        all_files_kept = version.files.keys() == newest.files.keys() and all(
+            file.id in newest.unchanged for file in version.files.values()
+        )
+        if all_files_kept or version.id in same or (version.same and version.same in same):
+            same |= {version.id, version.same}
+    return same - {""}
+
+
+def failed_lately(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
+    """Return whether tasks have failed on a version lately, so that older ones may be needed."""
+    return any(recent_failures(newest, swarm, now))
+
+
+def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
+    """Yield the tasks that a version may have made fail within ``LATELY`` seconds."""
+    for service in swarm.services_by_secret.get(version.id, ()):
+        for task in swarm.tasks_by_service.get(service.id, ()):
+            if task.failed and now - task.seen < LATELY and _speaks_against(version, task, swarm):
+                yield task
+
+
+def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
+    """Return whether a version may be why a task failed.
+
+    Not one that was good, if the task had another version too that was not, that is set aside, or
+    that was pruned since.
+    """
+    others = task.secret_ids - {newest.id}
+    if newest.id not in task.secret_ids or not others <= swarm.secret_by_id.keys():
+        return False
+    versions = (swarm.mirror_by_id.get(id_) for id_ in others)
+    return not any(other and (other.quarantined or not other.good) for other in versions)
+
+
+def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> list[str]:
+    """Return the names of the services that take a file of a version which no task has run.
+
+    A skipped service vouches only for the files that it kept. The files of a leased credential are
+    one login, so any of them proves it.
+    """
+    takes: dict[str, set[str]] = {}
+    tried: set[str] = set()
+    for service in swarm.services_by_secret.get(version.id, ()):
+        takes[service.name] = {ref.file for ref in service.references_to([version.id])}
+        if has_run_on(service, version, swarm):
+            tried |= takes[service.name]
+    for mapping in secret.services:
+        if mapping.service not in swarm.service_by_name:
+            named = {file.file for file in mapping.files}
+            takes[mapping.service] = set(version.files) if "" in named else named
+    if version.leased and tried:
+        return []
+    return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
+
+
+def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a service that has finished its update to a version had a task on it."""
+    if version.is_untried_by(service.id):
+        return False
+    if version.rolled(service.id):
+        return True
+    if not service.reruns:
+        return service.desired_tasks > 0
+    tasks = swarm.tasks_by_service.get(service.id, ())
+    return any(version.id in task.secret_ids and task.state == "complete" for task in tasks)

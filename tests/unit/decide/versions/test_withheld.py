@@ -1,0 +1,234 @@
+"""I15: a deleted, destroyed, retired or failed version reaches no further task."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.inferred import infer_vault
+from bridge.errors import Exit
+from bridge.model.cycle.actions import Annotate, NoteState, RollService
+from bridge.model.cycle.plan import paths_to_confirm
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.vault.view import NOT_YET
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import ALLOWED, BLOCKED, DELETION, RETIRED, UNUSED
+from bridge.report.setup.render import current_names
+from bridge.report.status.exits import exit_code
+from tests.support.builders import (
+    BORN,
+    NOW,
+    PATH,
+    actions_of,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
+from tests.unit.decide.rollout.test_status import GOOD, open_roll
+
+AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "sealed")
+DELETED, DESTROYED = {"deletion_time": NOW - 1}, {"destroyed": True}
+
+
+def vault(current, **versions):
+    """Return metadata in which the versions named as ``v1`` are deleted or destroyed."""
+    found = document(current)
+    changed = {
+        int(n[1:]): replace(found.versions[int(n[1:])], **how) for n, how in versions.items()
+    }
+    return replace(found, versions={**found.versions, **changed})
+
+
+def world(answer, *labels, on="db_v1", **swarm):
+    secrets = [secret_of(number, labels=each) for number, each in enumerate(labels, 1)]
+    return world_of(answer, secrets, [service_of("api", *filter(None, [on]))], **swarm)
+
+
+def plan(*arguments, **keywords):
+    return plan_of(desired_of("api"), world(*arguments, **keywords))
+
+
+def gets(found):
+    return [swap.to_name for roll in actions_of(found, RollService) for swap in roll.swaps]
+
+
+def written(found, label):
+    notes = actions_of(found, Annotate)
+    return {note.docker_name: note.put[label] for note in notes if label in note.put}
+
+
+def dropped(found, label):
+    return [note.docker_name for note in actions_of(found, Annotate) if label in note.drop]
+
+
+def aside(by, service="id-api"):
+    return {aside_label(service): Quarantine(by, BORN, "exit 3").write()}
+
+
+FAILED = aside(By.FAILURE) | open_roll("api")
+
+
+@pytest.mark.parametrize("on", ["db_v1", None], ids=["on v1", "without a version"])
+@pytest.mark.parametrize(
+    ("answer", "reason", "label"),
+    [
+        (vault(2, v2=DELETED), Reason.VERSION_DELETED, "deleted"),
+        (vault(2, v2=DESTROYED), Reason.VERSION_DESTROYED, "destroyed"),
+    ],
+)
+def test_no_rollout_of_a_version_that_was_taken_out_of_vault_begins(answer, reason, label, on):
+    assert gets(plan(vault(2), GOOD, {}, on=on)) == ["db_v2"]
+    found = plan(answer, GOOD, {}, on=on)
+    assert gets(found) == []
+    assert [service.reason for service in found.conditions[0].services] == [reason]
+    assert written(found, DELETION) == {"db_v2": label}
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [Unreadable(Reason.PATH_MISSING, "gone"), document(0, born="2026-12-01T00:00:00Z")],
+    ids=["metadata deleted", "begun anew"],
+)
+def test_a_deleted_path_takes_its_versions_along(answer):
+    assert gets(plan(answer, GOOD, {})) == []
+
+
+@pytest.mark.parametrize("answer", [AWAY, NOT_YET, document(1)])
+@pytest.mark.parametrize("label", ["deleted", "destroyed", "damaged"])
+def test_a_deletion_is_remembered_while_vault_does_not_say(answer, label):
+    assert gets(plan(answer, GOOD, {})) == ["db_v2"]
+    found = plan(answer, GOOD, {DELETION: label})
+    assert (gets(found), dropped(found, DELETION)) == ([], [])
+
+
+def test_a_command_that_does_not_ask_vault_knows_of_a_deletion():
+    desired, seen = desired_of("api"), world(AWAY, GOOD, {DELETION: "deleted"})
+    found = plan_of(desired, replace(seen, vault=infer_vault(desired, seen.swarm, NOW)))
+    assert (gets(found), found.conditions[0].reason) == ([], Reason.VERSION_DELETED)
+
+
+def test_undelete_lets_the_rollout_go_on_and_a_restore_undoes_no_destroy():
+    found = plan(vault(2), GOOD, {DELETION: "deleted"})
+    assert (gets(found), dropped(found, DELETION)) == (["db_v2"], ["db_v2"])
+    assert gets(plan(vault(2), GOOD, {DELETION: "destroyed"})) == []
+
+
+def test_a_service_that_has_a_destroyed_version_keeps_it():
+    assert gets(plan(vault(2, v2=DESTROYED), GOOD, {}, on="db_v2")) == []
+
+
+@pytest.mark.parametrize(
+    ("first", "how", "target"),
+    [
+        (GOOD, {}, ["db_v1"]),
+        (GOOD, DELETED, ["db_v1"]),
+        (GOOD, DESTROYED, []),
+        (GOOD | {UNUSED: BORN}, {}, []),
+        (GOOD | {RETIRED: BORN}, {}, []),
+        (GOOD | {DELETION: "destroyed", ALLOWED: "destroyed"}, DESTROYED, ["db_v1"]),
+        (GOOD | {DELETION: "deleted", ALLOWED: "deleted"}, DESTROYED, []),
+    ],
+)
+def test_the_rollback_target_is_neither_destroyed_nor_retired(first, how, target):
+    found = plan(vault(2, v1=how), first, FAILED, on="db_v2")
+    assert gets(found) == target
+    if not target:
+        (hold,) = (hold for hold in found.holds if hold.reason == Reason.NO_WAY_BACK)
+        assert "`vault-bridge rollback db --to db_v1`" in hold.message
+
+
+def test_a_blocked_rollout_returns_to_no_destroyed_version():
+    mark = Blocked(reason=Reason.IMAGE_MISSING, why="no image", at=BORN, back=True)
+    blocked = open_roll("api") | {BLOCKED + "id-api": mark.write()}
+    assert gets(plan(vault(2), GOOD, blocked, on="db_v2")) == ["db_v1"]
+    assert gets(plan(vault(2, v1=DESTROYED), GOOD, blocked, on="db_v2")) == []
+
+
+@pytest.mark.parametrize("how", [DELETED, DESTROYED])
+def test_a_rollback_passes_over_a_deleted_version_that_the_service_never_had(how):
+    assert gets(plan(vault(3, v2=how), GOOD, {}, FAILED, on="db_v3")) == ["db_v1"]
+    back = plan(vault(3, v2=how), GOOD, {}, aside(By.FAILURE))
+    assert (gets(back), exit_code(back)) == ([], Exit.ROLL_FAILED)
+
+
+def test_a_failed_service_is_rolled_back_if_the_corrected_version_is_deleted():
+    found = plan(vault(4, v4=DELETED), GOOD, FAILED, {}, {}, on="db_v2")
+    assert gets(found) == ["db_v1"]
+
+
+@pytest.mark.parametrize("label", [UNUSED, RETIRED])
+def test_a_new_service_that_fails_on_the_good_version_does_not_get_the_retired_one(label):
+    newest = GOOD | aside(By.SERVICE)
+    assert gets(plan(vault(2), GOOD, newest, on=None)) == ["db_v1"]
+    found = plan(vault(2), GOOD | {label: BORN}, newest, on=None)
+    assert (gets(found), found.conditions[0].state) == ([], State.DEGRADED)
+
+
+@pytest.mark.parametrize("warned", [False, True])
+def test_an_operator_who_was_warned_may_roll_back_to_a_destroyed_version(warned):
+    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1, destroyed=warned)
+    request = OperatorRequest.read(request.write())
+    first = GOOD | {UNUSED: BORN, DELETION: "destroyed"}
+    found = plan(vault(2, v1=DESTROYED), first, GOOD, on="db_v2", wishes={"db": request})
+    (answer,) = actions_of(found, NoteState)
+    assert answer.reason == (Reason.WISHED if warned else Reason.WISH_REFUSED)
+    assert written(found, ALLOWED) == ({"db_v1": "destroyed"} if warned else {})
+    assert dropped(found, RETIRED) == (["db_v1"] if warned else [])
+    assert written(found, RETIRED) == {}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "on", "name"),
+    [
+        (GOOD, {DELETION: "destroyed"}, "db_v1", "db_v1"),
+        (GOOD, {DELETION: "deleted"}, "db_v2", "db_v2"),
+        (GOOD | {RETIRED: BORN}, GOOD | aside(By.SERVICE), "db_v2", None),
+        (GOOD | {DELETION: "destroyed"}, aside(By.FAILURE), "db_v2", None),
+    ],
+)
+def test_render_names_no_withheld_version(first, second, on, name):
+    names = current_names(desired_of("api"), world(AWAY, first, second, on=on).swarm)
+    assert [version.docker_name for version in names.current.values()] == [name] * bool(name)
+
+
+def test_the_path_of_a_version_is_read_again_before_an_update():
+    for seen, paths in (
+        (world(vault(2), GOOD, {}), {PATH}),
+        (world(vault(2), GOOD, FAILED, on="db_v2"), {PATH}),
+        (world(vault(2), GOOD, GOOD, on="db_v2"), set()),
+    ):
+        assert paths_to_confirm(plan_of(desired_of("api"), seen), seen) == paths
+
+
+# --- a failure outlives its service ---------------------------------------------------------------
+
+
+@pytest.mark.parametrize("by", [By.FAILURE, By.SUSPECT])
+@pytest.mark.parametrize("on", ["db_v1", "db_v2", None])
+def test_a_failure_holds_and_is_reported_after_its_service_was_removed(by, on):
+    found = plan(vault(2), GOOD, aside(by, "id-canary"), on=on)
+    assert not found.chains
+    condition = found.conditions[0]
+    assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
+    assert exit_code(found) == Exit.ROLL_FAILED
+
+
+def test_retry_or_a_newer_version_ends_the_failure_of_a_removed_service():
+    failed, label = aside(By.FAILURE, "id-canary"), aside_label("id-canary")
+    retry = {"db": OperatorRequest(do=Do.RETRY, at=BORN)}
+    assert dropped(plan(vault(2), GOOD, failed, wishes=retry), label) == ["db_v2"]
+    newer = plan(vault(3), GOOD, failed, {})
+    assert (gets(newer), dropped(newer, label)) == (["db_v3"], [])
+    superseded = plan(vault(3), GOOD, failed | {UNUSED: BORN}, GOOD, on="db_v3")
+    assert dropped(superseded, label) == ["db_v2"]
+
+
+def test_no_rollback_leads_to_a_version_that_failed_on_a_removed_service():
+    found = plan(vault(3), GOOD, aside(By.FAILURE, "id-canary"), FAILED, on="db_v3")
+    assert gets(found) == ["db_v1"]
