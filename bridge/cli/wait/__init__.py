@@ -82,7 +82,7 @@ def wait(
     from bridge.cli.wait.reader import Reader
 
     with connect(os.environ) as vault:
-        reader = Reader(vault, path, prefixes, instances)
+        reader = Reader(vault, path, prefixes, instances, lambda line: say(line, err=True))
         goal = reader.goal(version, until_unused=until == "unused")
         what = f"v{goal.wanted.version} of {path}"
         say(f"Waiting for {what}, by the status at {' and '.join(reader.prefixes)}", err=True)
@@ -96,11 +96,12 @@ def wait(
         ]
         asked = {"path": path, "version": goal.wanted.version, "until": until}
         print_json(asked | {"exit_code": code, "results": results})
-    elif code:
+        sys.exit(code)
+    if code:
         say(f"{what} is not confirmed. Do not revoke the former value.")
-        for to_do in dict.fromkeys(verdict.to_do for verdict in verdicts.values() if verdict.to_do):
-            say(f"To do: {to_do}")
     else:
         more = " The former value is no longer needed." if goal.until_unused else ""
         say(f"The rotation to {what} has reached all tasks.{more}")
+    for to_do in dict.fromkeys(verdict.to_do for verdict in verdicts.values() if verdict.to_do):
+        say(f"To do: {to_do}")
     sys.exit(code)

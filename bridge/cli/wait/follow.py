@@ -48,13 +48,22 @@ def follow(
             (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
             for key, verdict in verdicts.items()
         }
-        final = (r in _FINAL_AFTER and now - at >= _FINAL_AFTER[r] for (_, r), at in since.items())
+        final = (
+            _is_final(verdict, now - since[key, verdict.result], deadline - now)
+            for key, verdict in verdicts.items()
+        )
         if exit_code(verdicts) == Exit.ROLL_FAILED or all(final):
             return verdicts
         if now >= deadline:
             show(f"Timed out after {timeout:g}s")
             return verdicts
         sleep(min(pause, deadline - now))
+
+
+def _is_final(verdict: Verdict, lasted: float, time_left: float) -> bool:
+    if verdict.ends_in is not None and verdict.ends_in < time_left:
+        return False  # a window opens in time
+    return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]
 
 
 def exit_code(verdicts: Verdicts) -> Exit:

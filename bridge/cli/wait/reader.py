@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
 import click
 
-from bridge.cli.wait.follow import Verdicts
-from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
+from bridge.cli.wait.follow import Verdicts, exit_code
+from bridge.cli.wait.trigger import Triggers
+from bridge.errors import Exit, LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import KvDocument
@@ -21,17 +22,26 @@ from bridge.report.vault_status.documents import (
     Heartbeat,
     Index,
     SecretStatus,
-    TriggerEntry,
     Version,
     parse,
 )
-from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge
+from bridge.report.vault_status.verdict import (
+    Goal,
+    Instance,
+    Result,
+    Verdict,
+    changes_a_value,
+    judge,
+)
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, Stored, mount_of
 from bridge.sources.kv.kind import read_document
 from bridge.sources.kv.source import KvPath
 
 _POLICY = "`vault-bridge policy --reader` prints the policy that `wait` needs"
+
+_NUMBERED = ("kv", "kv.lease", "")
+"""The kinds of secrets whose versions Vault numbers. An older bridge names no kind."""
 
 _DENIED = (VaultRefused, LoginRefused)
 """A 403 for an optional request. A token that may not look itself up then seems to be invalid."""
@@ -43,21 +53,29 @@ class Reader:
     Args:
         prefixes: As ``MOUNT/PREFIX``; empty for the default ones, which need not exist.
         instances: Empty for all.
+        warn: Gets what the user should know besides the verdicts.
     """
 
     def __init__(
-        self, vault: Vault, path: str, prefixes: Sequence[str], instances: Sequence[str]
+        self,
+        vault: Vault,
+        path: str,
+        prefixes: Sequence[str],
+        instances: Sequence[str],
+        warn: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._vault, self._path, self._only = vault, path, frozenset(instances)
         self._mount, self._below, engine = self._split(path)
-        if engine == "kv1":
+        self._places = [self._split(prefix)[:2] for prefix in prefixes]
+        self._places = self._places or self._default_places(engine)
+        self._indexes: dict[str, tuple[Stored, Stored]] = {}
+        self._triggers = Triggers(vault, path, warn)
+        self._has_waited = False
+        self._is_role = engine != "kv2" and (self._is_named_as_role() or self._is_listed_as_role())
+        if engine == "kv1" and not self._is_role:
             raise VaultRefused(
                 Reason.NOT_KV_V2, f"{self._mount}/ is KV version 1: it has no versions"
             )
-        self._is_role = engine != "kv2" and path.split("/")[-2] in ("creds", "static-creds")
-        self._places = [self._split(prefix)[:2] for prefix in prefixes] or self._default_places()
-        self._indexes: dict[str, tuple[Stored, Stored]] = {}
-        self._triggered: dict[tuple[str, str], float] = {}
 
     @property
     def prefixes(self) -> list[str]:
@@ -81,16 +99,27 @@ class Reader:
         return Goal(self._path, wanted, _version(document, document.current), until_unused)
 
     def poll(self, goal: Goal) -> Verdicts:
-        """Read everything once, and judge it."""
+        """Read everything, and judge it. Success that had to be waited for is asked for again."""
+        verdicts = self._judge(goal)
+        if exit_code(verdicts) == Exit.DONE and self._has_waited and self._triggers.forget():
+            # Another instance, or a task, may have failed since it answered the first question.
+            self._has_waited = False
+            return self._judge(goal)
+        return verdicts
+
+    def _judge(self, goal: Goal) -> Verdicts:
         now = self._vault_time()
-        found = list(self._instances(now))
+        found = [(name, self._with_answer(each)) for name, each in self._instances(now)]
         if not self._is_role:  # last, so that a version written meanwhile is noticed
             document = self._metadata()
             readable = KvPath("", self._mount, self._below).versions(document, now)
             if goal.wanted not in (Version(each.version, each.created) for each in readable):
-                message = f"v{goal.wanted.version} was deleted in Vault, which changes no service"
+                message = f"v{goal.wanted.version} was deleted in Vault: no further service gets it"
                 return {("", ""): Verdict(Result.HELD, message, "write a new version", inf)}
             goal = replace(goal, current=_version(document, document.current))
+        instances = [each for _, each in found if isinstance(each, Instance)]
+        changed = any(changes_a_value(goal, instance) for instance in instances)
+        goal = replace(goal, changed_elsewhere=changed)
         verdicts = {
             (name, secret): verdict
             for name, each in found
@@ -98,7 +127,21 @@ class Reader:
                 {"": each} if isinstance(each, Verdict) else judge(goal, each)
             ).items()
         }
+        self._has_waited |= any(
+            verdict.result in (Result.ROLLING, Result.HELD, Result.AWAY)
+            for verdict in verdicts.values()
+        )
         return verdicts | self._absent(verdicts, {name for name, _ in found})
+
+    def _with_answer(self, instance: Instance | Verdict) -> Instance | Verdict:
+        """Write an instance's trigger, and note whether its heartbeat answers that."""
+        if isinstance(instance, Verdict) or instance.heartbeat is None:
+            return instance
+        trigger = instance.heartbeat.trigger
+        if trigger is None:
+            return instance
+        self._triggers.ask(trigger)
+        return replace(instance, answered=self._triggers.is_answered(trigger))
 
     def _absent(self, verdicts: Verdicts, found: set[str]) -> dict[tuple[str, str], Verdict]:
         """Return a verdict on each instance that is needed and says nothing of the path."""
@@ -137,12 +180,12 @@ class Reader:
         if not beat.version and not cached[1].version:
             return Verdict(Result.SKIPPED, "it is retired: it has no heartbeat and no index")
         heartbeat, index = parse(Heartbeat, beat.data), parse(Index, cached[1].data)
-        trigger = heartbeat.trigger if heartbeat else None
         return Instance(
             folder=place,
             heartbeat=heartbeat,
             age=now - beat.created,
-            answered=trigger is None or beat.created > self._trigger(trigger),
+            answered=True,
+            now=now,
             index=index,
             secrets={
                 name: parse(SecretStatus, store.read(f"{folder}/{SECRETS}{name}").data)
@@ -150,24 +193,14 @@ class Reader:
             },
         )
 
-    def _trigger(self, trigger: TriggerEntry) -> float:
-        """Write a trigger once; return when, or 0 if the token may not."""
-        key = mount, path = trigger.mount, trigger.path
-        if key not in self._triggered:
-            at = 0.0
-            with suppress(*_DENIED):
-                if self._is_trigger(mount, path):
-                    at = self._store(mount).write(path, {"paths": [self._path]}).created
-            self._triggered[key] = at
-        return self._triggered[key]
+    def _is_named_as_role(self) -> bool:
+        return self._path.split("/")[-2] in ("creds", "static-creds")
 
-    def _is_trigger(self, mount: str, path: str) -> bool:
-        """Check the place: it comes from a document, and the token may overwrite secrets too."""
-        if ".." in path.split("/") or self._split(f"{mount}/{path}") != (mount, path, "kv2"):
-            return False
-        if path.endswith("trigger"):
-            return True
-        return set(self._store(mount).read(path).data or ()) <= {"paths"}
+    def _is_listed_as_role(self) -> bool:
+        """Return whether a bridge issues credentials there; the token may not see that engine."""
+        instances = (each for _, each in self._instances(0.0) if isinstance(each, Instance))
+        statuses = (status for each in instances for status in each.secrets.values() if status)
+        return any(s.source == self._path and s.kind not in _NUMBERED for s in statuses)
 
     def _names(self, mount: str, prefix: str) -> list[str]:
         try:
@@ -178,9 +211,10 @@ class Reader:
         names = (name.removesuffix("/") for name in listed if name.endswith("/"))
         return [name for name in names if not self._only or name in self._only]
 
-    def _default_places(self) -> list[tuple[str, str]]:
+    def _default_places(self, engine: str) -> list[tuple[str, str]]:
         default, usable = StatusSettings(), []
-        mounts = [default.mount] if self._is_role else [self._mount, default.mount]
+        may_be_kv = engine == "kv2" or not (engine or self._is_named_as_role())
+        mounts = [self._mount, default.mount] if may_be_kv else [default.mount]
         for mount in dict.fromkeys(mounts):
             with suppress(*_DENIED):
                 self._store(mount).names(f"{default.prefix}/")

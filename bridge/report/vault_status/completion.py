@@ -5,9 +5,9 @@ People revoke credentials on these answers, so any doubt means no.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.versions.marks import failed_lately
+from bridge.decide.versions.use import needed_values, same_content
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
@@ -75,35 +75,50 @@ def former_value(
         return "in use"
     if not complete.leased and swarm.used_ids.isdisjoint(mirror.id for mirror in mirrors):
         return "none"  # without a service no version becomes good, and none is marked as unused
-    others = [mirror for mirror in mirrors if mirror.identity != complete.identity]
-    same = _same_bytes(complete, mirrors)
+    others = [version for version in mirrors if version.identity != complete.identity]
+    same = _same_value(complete, mirrors)
     # After `vault kv rollback` the preceding version is the bad one, which was never good.
-    replaced = next((mirror for mirror in others if mirror.good), None)
-    if replaced.id in same if replaced else complete.same:
+    replaced = next((version for version in others if version.good), None)
+    unchanged = replaced.id in same if replaced else bool(complete.same)
+    if unchanged:
         return "unchanged"
-    if not all(_is_retired(m, complete, swarm) for m in others if m.id not in same):
+    if unretired(complete, mirrors, swarm):
         return "in use"
     return "unused" if others else "none"
 
 
-def _same_bytes(complete: SecretVersion, mirrors: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the Docker secrets with the same content; each names an earlier one."""
-    kept = (m for m in mirrors if all(f.id in complete.unchanged for f in m.files.values()))
-    same = {complete.id, *(m.id for m in kept)}
-    for mirror in mirrors:
-        if mirror.identity == complete.identity or {mirror.id, mirror.same} & same:
-            same |= {mirror.id, mirror.same} - {""}
-    return same
+def value_before_since(
+    complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Former:
+    """Return what became of the value that the latest rotation replaced, whatever followed it."""
+    if complete is None:
+        return "in use"
+    if not (complete.since and complete.since.rotated):
+        return "unchanged"
+    return "in use" if unretired(complete, versions, swarm) else "unused"
 
 
-def _is_retired(mirror: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
-    if mirror.leased:
-        kept_valid = mirror.leased.retiring and not complete.identity.source.revokes
-        return bool(mirror.leased.ended or kept_valid)
-    if mirror.id in swarm.used_ids or mirror.id in swarm.back_ids:
+def unretired(
+    complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> list[SecretVersion]:
+    """Return the versions with another value than the complete one that may not be revoked yet."""
+    same = _same_value(complete, versions)
+    others = [version for version in versions if version.id not in same]
+    needed = needed_values(complete, others, swarm, swarm.as_of)
+    return [version for version in others if not _is_retired(version, complete, needed)]
+
+
+def _same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
+    """Return the ids of the versions with the same bytes, and of the copies that `resync` made."""
+    copies = [version for version in versions if version.identity == complete.identity]
+    return set[str]().union(*(same_content(copy, versions) for copy in copies))
+
+
+def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collection[str]) -> bool:
+    if version.leased:
+        kept_valid = version.leased.retiring and not complete.identity.source.revokes
+        return bool(version.leased.ended or kept_valid)
+    if version.id in needed:
         return False
-    if mirror.id in swarm.standing_in:  # only its unchanged files are in use
-        elsewhere = mirror.identity in swarm.identities_in_use
-        return not (elsewhere or failed_lately(complete, swarm, swarm.as_of))
-    never_marked = mirror.outlived or mirror.identity.source != complete.identity.source
-    return bool(mirror.unused) or never_marked
+    never_marked = version.outlived or version.identity.source != complete.identity.source
+    return bool(version.unused) or never_marked

@@ -50,6 +50,10 @@ class SecretStatus:
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete: The version that every task has and is healthy on.
         former: What became of the value that the current version replaces.
+        kind: What it is made from, as in ``status --json``.
+        since: The first of the versions up to the current one that all have the same content.
+        before_since: What became of the value that ``since`` replaced.
+        window_opens: When the rollout goes on, if only ``rollout.windows`` holds it; RFC 3339.
     """
 
     source: str
@@ -68,6 +72,10 @@ class SecretStatus:
     former: Former
     summary: str = ""
     to_do: str = ""
+    kind: str = ""
+    since: Version | None = None
+    before_since: Former = "unchanged"
+    window_opens: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,23 +5,29 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from bridge.decide.resolve import resolve
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import hand_made_in_use
+from bridge.model.swarm.view import grouped, hand_made_in_use
+from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import Source
-from bridge.report.vault_status import wording
-from bridge.report.vault_status.completion import complete_version, former_value
+from bridge.report.vault_status import obstacles, wording
+from bridge.report.vault_status.completion import (
+    complete_version,
+    former_value,
+    unretired,
+    value_before_since,
+)
 from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
@@ -60,6 +66,7 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
     """Return the status of an instance after a cycle."""
     secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
     causes, hand_made = _causes(plan), hand_made_in_use(secrets.values(), world.swarm)
+    holds = grouped((hold.secret, hold) for hold in plan.holds if not hold.waits)
     documents: dict[str, SecretStatus | None] = {}
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, str]] = defaultdict(dict)
@@ -70,7 +77,14 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
         if name not in secrets and not mirrors:
             unresolved[name] = condition.reason
             continue
-        secret = _Secret(condition, secrets.get(name), mirrors, world, causes.get(name))
+        secret = _Secret(
+            condition,
+            secrets.get(name),
+            mirrors,
+            world,
+            causes.get(name),
+            holds=holds.get(name, ()),
+        )
         status = secret.status(plan, hand_made.get(name, ())) if secret.was_read else None
         documents[SECRETS + name] = status
         for path in dict.fromkeys(secret.paths()):
@@ -119,6 +133,7 @@ class _Secret:
     mirrors: Sequence[SecretVersion]
     world: World
     cause: Reason | None
+    holds: Sequence[Hold] = field(kw_only=True)
 
     @property
     def source(self) -> Source:
@@ -158,9 +173,11 @@ class _Secret:
 
     def _status(self, plan: Plan) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
-        complete = complete_version(condition, self.mirrors, swarm, plan.rollouts)
+        complete = self._complete_version(plan)
         seen = _current(self.rotate_on or self.source, self.world.vault)
-        is_current = complete is not None and (self.source.leased or _version(complete) == seen)
+        current = self._current_version(seen)
+        reached = complete if complete and self._is_current(complete, seen) else None
+        waits_for = self._obstacles(current, reached)
         status = SecretStatus(
             source=_path(self.source),
             rotate_on=_path(self.rotate_on) if self.rotate_on else None,
@@ -173,19 +190,51 @@ class _Secret:
             services=tuple(
                 ServiceStatus(s.name, s.version, s.state, s.reason) for s in condition.services
             ),
-            rollout=self._rollout(),
+            rollout=self._rollout(waits_for),
             seen=seen,
             complete=_version(complete) if complete else None,
             failed=tuple(_version(mirror) for mirror in self.mirrors if mirror.failed_services),
-            former=former_value(complete if is_current else None, self.mirrors, swarm),
+            former=former_value(reached, self.mirrors, swarm),
+            kind=condition.kind,
+            since=_since(current),
+            before_since=value_before_since(reached, self.mirrors, swarm),
+            window_opens=self._window_opens(),
         )
         reason = self.cause or self._trouble() or condition.reason
         in_use = [m.identity.version for m in reversed(self.mirrors) if m.id in swarm.live_ids]
-        return replace(
-            status,
-            summary=wording.summary(status, self._failure(status.seen), reason, in_use),
-            to_do=wording.to_do(condition, self.desired, self._restorable()),
-        )
+        summary = wording.summary(status, self._failure(current), reason, in_use)
+        to_do = wording.to_do(condition, self.desired, self._restorable())
+        return wording.with_obstacles(replace(status, summary=summary, to_do=to_do), waits_for)
+
+    def _complete_version(self, plan: Plan) -> SecretVersion | None:
+        complete = complete_version(self.condition, self.mirrors, self.world.swarm, plan.rollouts)
+        if complete and complete.id in plan.unconfirmed:
+            return None  # somebody may have revoked its credential
+        return complete
+
+    def _is_current(self, version: SecretVersion, seen: Version | None) -> bool:
+        return self.source.leased or _version(version) == seen
+
+    def _current_version(self, seen: Version | None) -> SecretVersion | None:
+        """Return the Docker secret of Vault's current version, or the newest generation."""
+        return next((v for v in self.mirrors if self._is_current(v, seen)), None)
+
+    def _obstacles(
+        self, current: SecretVersion | None, reached: SecretVersion | None
+    ) -> list[obstacles.Obstacle]:
+        swarm = self.world.swarm
+        waits_for = list(obstacles.of_services(self.condition, swarm))
+        if current and self.desired and self.condition.state == State.SYNCED:
+            waits_for += obstacles.of_untried(current, self.desired, swarm)
+        if reached and (former := unretired(reached, self.mirrors, swarm)):
+            waits_for += obstacles.of_former(reached, former, swarm)
+        return waits_for
+
+    def _window_opens(self) -> str | None:
+        if any(hold.reason != Reason.WINDOW_CLOSED for hold in self.holds):
+            return None
+        opening = min((hold.until for hold in self.holds if hold.until), default=None)
+        return None if opening is None else timestamp(opening)
 
     def _message(self) -> str:
         """Return the message without lease ids and accessors, which Vault's errors may quote."""
@@ -201,19 +250,21 @@ class _Secret:
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None
 
-    def _rollout(self) -> Rollout:
+    def _rollout(self, waits_for: Sequence[obstacles.Obstacle]) -> Rollout:
         parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
         moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
         if moving or self.cause == Reason.NEW_VERSION:
             return "in progress"
-        return "held" if self._trouble() else "idle"
+        held = self._trouble() or any(obstacle.holds for obstacle in waits_for)
+        return "held" if held else "idle"
 
-    def _failure(self, seen: Version | None) -> str:
+    def _failure(self, current: SecretVersion | None) -> str:
         swarm = self.world.swarm
-        current = next((m for m in self.mirrors if self.source.leased or _version(m) == seen), None)
         if current is None or not (ids := current.failed_services):
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
+        if swarm.failure_on_removed(current) is not None and not failed:
+            return f"v{current.identity.version} failed on a service that was removed since"
         users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
         users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
         return wording.failure(
@@ -229,7 +280,8 @@ class _Secret:
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
             return None
         readable = self.source.versions(document, vault.as_of)
-        good = (m.identity for m in self.mirrors if m.good and not m.quarantined and m.id in used)
+        sound = (v for v in self.mirrors if v.good and not (v.quarantined or v.declared_unused))
+        good = (version.identity for version in sound if version.id in used)
         return next(
             (v.version for v in good if v in readable and v.version < document.current), None
         )
@@ -244,6 +296,12 @@ def _current(source: Source, vault: VaultView) -> Version | None:
 
 def _version(mirror: SecretVersion) -> Version:
     return Version(mirror.identity.version, mirror.identity.created)
+
+
+def _since(version: SecretVersion | None) -> Version | None:
+    if version is None or version.since is None:
+        return None
+    return Version(version.since.version, version.since.created)
 
 
 def _path(source: Source) -> str:

@@ -7,7 +7,7 @@ document, and documents that have seen Vault's current version. All times are Va
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from bridge import encode
@@ -19,6 +19,7 @@ from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     SECRETS,
+    Former,
     Heartbeat,
     Index,
     SecretStatus,
@@ -28,6 +29,11 @@ from bridge.sources.kv.source import KvPrefix
 
 LEEWAY = 15.0
 """Seconds by which a heartbeat may be late, or ahead of the Vault node that tells the time."""
+
+SAME_ROTATION = 3600.0
+"""Seconds after a rotation in which a version with the same content counts as a part of it. A later
+one is more likely a rotation that missed its field, after which the value in use would be revoked.
+"""
 
 
 class Result(StrEnum):
@@ -55,12 +61,18 @@ EXIT_CODES = {
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A result with its explanation; ``lasted`` is how many seconds it is known to be so."""
+    """A result with its explanation.
+
+    Attributes:
+        lasted: Seconds for which it is known to be so.
+        ends_in: Seconds until it ends by itself, if that is known.
+    """
 
     result: Result
     message: str
     to_do: str = ""
     lasted: float = 0.0
+    ends_in: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,12 +82,14 @@ class Goal:
     Attributes:
         wanted: Its ``created`` is empty for a generation of a role.
         current: Vault's current version; None for a role.
+        changed_elsewhere: Whether it changed a value in some instance, see ``changes_a_value``.
     """
 
     path: str
     wanted: Version
     current: Version | None
     until_unused: bool = False
+    changed_elsewhere: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -85,7 +99,8 @@ class Instance:
     Attributes:
         folder: ``MOUNT/PREFIX/INSTANCE``.
         age: Seconds since the heartbeat was written.
-        answered: False while the heartbeat is older than our write to the trigger.
+        answered: False until the heartbeat answers our write to the trigger.
+        now: Vault's time, seconds since the epoch.
     """
 
     folder: str
@@ -94,6 +109,7 @@ class Instance:
     answered: bool
     index: Index | None
     secrets: Mapping[str, SecretStatus | None]
+    now: float = 0.0
 
 
 def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
@@ -113,7 +129,8 @@ def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
         return {"": Verdict(Result.SKIPPED, "it is away, and did not mirror this path")}
     found = {**dict(_expected(goal.path, index)), **_secrets(goal, instance, beat)}
     if not instance.answered and (found or any(_trees(goal.path, index))):
-        return {"": Verdict(Result.UNCONFIRMED, "the bridge has not answered yet")}
+        to_do = "for the swarm's operators: see whether it runs, and logs `trigger_unreadable`"
+        return {"": Verdict(Result.UNCONFIRMED, "the bridge has not answered yet", to_do)}
     return found
 
 
@@ -174,15 +191,29 @@ def _expected(path: str, index: Index) -> Iterator[tuple[str, Verdict]]:
                 yield name, Verdict(result, f"its tree does not mirror the path ({reason})")
 
 
+def changes_a_value(goal: Goal, instance: Instance) -> bool:
+    """Return whether the wanted version replaces, or may replace, a value in an instance."""
+    statuses = filter(None, instance.secrets.values())
+    return any(_former(goal, status) in ("unused", "in use") for status in statuses)
+
+
 def _secrets(goal: Goal, instance: Instance, beat: Heartbeat) -> dict[str, Verdict]:
     # One field of a path may stay, such as a user name, as long as another one has changed.
-    changed = any(s and s.former in ("unused", "in use") for s in instance.secrets.values())
-    return {
-        name: _secret(goal, status, changed=changed)
-        if status and beat.vouches_for(SECRETS + name)
-        else _outdated(beat, SECRETS + name)
-        for name, status in instance.secrets.items()
-    }
+    changed = goal.changed_elsewhere or changes_a_value(goal, instance)
+    verdicts = {}
+    for name, status in instance.secrets.items():
+        if status is None or not beat.vouches_for(SECRETS + name):
+            verdicts[name] = _outdated(beat, SECRETS + name)
+            continue
+        verdict = _secret(goal, status, changed=changed)
+        if (
+            status.window_opens
+            and verdict.result == Result.HELD
+            and not _is_superseded(goal, status)
+        ):
+            verdict = replace(verdict, ends_in=moment(status.window_opens) - instance.now)
+        verdicts[name] = verdict
+    return verdicts
 
 
 def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
@@ -193,7 +224,7 @@ def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
         )
     if goal.current and status.seen != goal.current:
         return _unseen(goal.current, status)
-    superseded = goal.path == status.source and goal.current not in (None, goal.wanted)
+    superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
     if not complete and any(_matches(goal, status, failed) for failed in status.failed):
         earlier = Verdict(Result.FAILED, f"v{goal.wanted.version} failed; now {status.summary}")
@@ -205,11 +236,37 @@ def _secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
     return _incomplete(goal, status)
 
 
+def _is_superseded(goal: Goal, status: SecretStatus) -> bool:
+    is_earlier = goal.path == status.source and goal.current not in (None, goal.wanted)
+    return is_earlier and not _has_current_content(goal, status)
+
+
+def _has_current_content(goal: Goal, status: SecretStatus) -> bool:
+    """Return whether the wanted version and all after it have the same content."""
+    if status.since is None or goal.current is None or status.seen != goal.current:
+        return False
+    in_order = status.since.version <= goal.wanted.version <= goal.current.version
+    return in_order and moment(status.since.created) <= moment(goal.wanted.created)
+
+
+def _former(goal: Goal, status: SecretStatus) -> Former:
+    """Return what became of the value that the rotation to the wanted version replaces."""
+    if status.since is None or not _has_current_content(goal, status):
+        return status.former
+    if goal.wanted == goal.current and status.former != "unchanged":
+        return status.former
+    if moment(goal.wanted.created) - moment(status.since.created) > SAME_ROTATION:
+        return "unchanged"
+    return status.before_since
+
+
 def _matches(goal: Goal, status: SecretStatus, version: Version | None) -> bool:
     if version is None:
         return False
     if goal.path == status.rotate_on:  # any credential issued after the request answers it
         return moment(version.created) > moment(goal.wanted.created)
+    if version == goal.current and _has_current_content(goal, status):
+        return True
     return version == goal.wanted if goal.current else version.version == goal.wanted.version
 
 
@@ -231,11 +288,22 @@ def _superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Verdict:
 
 
 def _completed(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
-    if goal.until_unused and status.former == "in use":
+    if not goal.until_unused:
+        return Verdict(Result.DONE, status.summary)
+    former = _former(goal, status)
+    if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
         return _told(Result.HELD if held else Result.ROLLING, status)
-    if goal.until_unused and status.former == "unchanged" and not changed:
-        return Verdict(Result.HELD, status.summary, "do not revoke the former value: it is in use")
+    rotation = status.since.version if status.since else None
+    if former == "unchanged" and not changed:
+        to_do = "do not revoke the former value: it is in use"
+        if status.before_since != "unchanged":
+            to_do += f". For the value that v{rotation} replaced, wait with --version {rotation}"
+        return Verdict(Result.HELD, status.summary, to_do)
+    if former == "unused" and status.former == "unchanged":
+        message = f"{status.summary}; the value before v{rotation} is unused"
+        to_do = f"revoke only the value before v{rotation}: that of v{rotation} is still in use"
+        return Verdict(Result.DONE, message, to_do)
     return Verdict(Result.DONE, status.summary)
 
 

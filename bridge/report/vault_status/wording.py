@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from bridge import encode
 from bridge.model.configuration.desired import DesiredSecret
@@ -12,6 +13,7 @@ from bridge.model.versions.source import Source
 from bridge.report.remedies import remedy_of
 from bridge.report.terminal.rows import few
 from bridge.report.vault_status.documents import SecretStatus
+from bridge.report.vault_status.obstacles import Obstacle
 
 _FORMER = {
     "none": "",
@@ -19,12 +21,13 @@ _FORMER = {
     "unchanged": "; its value is the same as before",
     "unused": "; the former value is unused",
 }
+_SHOWN = 5
+_NAMED_BY_OBSTACLES = (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
 _NEEDS_A_VERSION = (
     Reason.PATH_MISSING,
     Reason.NO_VERSION,
     Reason.VERSION_DESTROYED,
     Reason.VERSION_WENT_BACK,
-    Reason.OVERDUE,
 )
 _BAD_VERSION = (
     Reason.ROLL_FAILED,
@@ -61,10 +64,27 @@ def summary(status: SecretStatus, failed: str, reason: Reason, in_use: Sequence[
     if failed:
         return f"{failed}; {used}"
     if status.rollout == "held":
-        return f"{current} is held ({reason}); {used}"
+        why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
+        return f"{current} is held{why}; {used}"
     if status.complete is None or status.state != State.SYNCED:
         return f"{current} is being rolled out"
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
+
+
+def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
+    """Add what the rotation waits for to the summary, and the steps to ``to_do``."""
+    if not obstacles:
+        return status
+    shown, more = obstacles[:_SHOWN], len(obstacles[_SHOWN:])
+    texts = [obstacle.text for obstacle in shown] + ([f"and {more} more"] if more else [])
+    to_do = [] if status.reason in _NAMED_BY_OBSTACLES else [status.to_do]
+    if steps := [obstacle.step for obstacle in shown if obstacle.step]:
+        to_do.append(f"for the swarm's operators: {'; '.join(steps)}")
+    return replace(
+        status,
+        summary="; ".join((status.summary, *texts)),
+        to_do=". Also, ".join(filter(None, to_do)),
+    )
 
 
 def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
@@ -98,7 +118,9 @@ def _for_kv(condition: Condition, source: Source, good: int | None) -> str:
         return f"do not revoke the former value. Write a corrected one: {put}{back}"
     if condition.reason == Reason.VERSION_DELETED:
         undelete = _kv("undelete", source, f"-versions={condition.vault_version}")
-        return f"a deletion changes no service. Restore the version: `{undelete}`{back}"
+        return f"no further service gets a deleted version. Restore it: `{undelete}`{back}"
+    if condition.reason == Reason.OVERDUE:
+        return f"write a new value: {put}"
     return f"write a new version: {put}" if condition.reason in _NEEDS_A_VERSION else ""
 
 

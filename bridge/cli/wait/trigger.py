@@ -1,0 +1,100 @@
+"""Writes ``poll.trigger``, so that bridges answer from reads that are later than the question."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
+from bridge.model.text.times import instant
+from bridge.report.vault_status.documents import TriggerEntry
+from bridge.servers.vault import Vault
+from bridge.servers.vault.documents import Documents, Stored, WrittenMeanwhile, mount_of
+
+_TRIES = 10
+
+
+class Triggers:
+    """Asks the bridges about one path. Methods raise ``VaultUnreachable``.
+
+    Args:
+        warn: Gets a message for each trigger that cannot be written.
+    """
+
+    def __init__(self, vault: Vault, path: str, warn: Callable[[str], None]) -> None:
+        self._vault = vault
+        self._path = path
+        self._warn = warn
+        self._written: dict[str, float] = {}
+        self._refused: set[str] = set()
+
+    def is_answered(self, trigger: TriggerEntry) -> bool:
+        """Return whether a heartbeat's entry answers our write; True if there can be none."""
+        place = f"{trigger.mount}/{trigger.path}"
+        if place in self._refused:
+            return True
+        try:
+            seen = instant(trigger.seen) / 1e9
+        except ValueError:  # the bridge has read no version of it yet
+            return False
+        return seen >= self._written[place]
+
+    def ask(self, trigger: TriggerEntry) -> None:
+        """Write a trigger, unless that was done since ``forget``."""
+        place = f"{trigger.mount}/{trigger.path}"
+        if place in self._written or place in self._refused:
+            return
+        try:
+            self._written[place] = self._write(trigger)
+        except (VaultRefused, LoginRefused) as error:
+            self._refuse(place, error.message)
+        except _NoTrigger as error:
+            self._refuse(place, str(error))
+
+    def forget(self) -> bool:
+        """Let ``ask`` write again; return whether any trigger was written."""
+        written, self._written = self._written, {}
+        return bool(written)
+
+    def _refuse(self, place: str, why: str) -> None:
+        self._refused.add(place)
+        self._warn(
+            f"The trigger {place} was not written: {why}. The answer rests on the bridge's latest"
+            " poll instead; `vault-bridge policy --reader` prints the rights that it needs."
+        )
+
+    def _write(self, trigger: TriggerEntry) -> float:
+        """Return Vault's time of the write."""
+        self._check_place(trigger)
+        store = Documents(self._vault.session, trigger.mount)
+        for _ in range(_TRIES):
+            current = self._current(store, trigger.path)
+            with suppress(WrittenMeanwhile):  # by another `wait`
+                cas = current.version if current else None
+                return store.write(trigger.path, {"paths": [self._path]}, cas).created
+        raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
+
+    def _check_place(self, trigger: TriggerEntry) -> None:
+        """Refuse an odd place: it comes from a document, and the token may overwrite secrets."""
+        mount, engine = mount_of(self._vault.session, f"{trigger.mount}/{trigger.path}")
+        if not mount:
+            raise _NoTrigger(f"the token may do nothing in {trigger.mount}/, or that is no mount")
+        if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
+            raise _NoTrigger("it is no path of a KV v2 mount")
+
+    def _current(self, store: Documents, path: str) -> Stored | None:
+        """Return the trigger's version; None if it may not be read, and is named as a trigger."""
+        is_named_so = path.endswith("trigger")
+        try:
+            current = store.read(path)
+        except (VaultRefused, LoginRefused):
+            if not is_named_so:
+                raise
+            return None
+        if not is_named_so and set(current.data or ()) - {"paths"}:
+            raise _NoTrigger("it has other fields than `paths`, so it may be a secret")
+        return current
+
+
+class _NoTrigger(Exception):
+    """The path that a heartbeat names is not to be written."""

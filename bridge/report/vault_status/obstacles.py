@@ -1,0 +1,99 @@
+"""Names what a rotation waits for, and the step that ends the wait, for a reader without Docker."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from bridge import encode
+from bridge.decide.versions.use import recent_failures, untried_by
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.conditions import Condition
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import LATELY, Kind, Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.report.terminal.rows import few
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """One thing that a rotation waits for.
+
+    Attributes:
+        step: What the swarm's operators can do about it; None if they need only wait.
+        holds: Whether it lasts until they do that.
+    """
+
+    text: str
+    step: str | None = None
+    holds: bool = False
+
+
+def of_services(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
+    """Yield the services that the bridge will never update by itself."""
+    for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
+        step = f"deploy {name}, or remove it from the `services` of {condition.name}"
+        yield Obstacle(f"the listed service {name} does not exist", step, holds=True)
+    for name in (s.name for s in condition.services if s.reason == Reason.WOULD_RERUN):
+        if service := swarm.service_by_name.get(name):
+            yield _not_updated(service, condition.name)
+
+
+def _not_updated(service: Service, secret: str) -> Obstacle:
+    text = f"{service.name} is not updated, since that would run it again"
+    if service.kind == Kind.REPLICATED:
+        scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
+        return Obstacle(text, f"once {service.name} has finished, `{scale}`", holds=True)
+    remove = encode.shell("docker", "service", "rm", service.name)
+    step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
+    step += f" {secret} if it is listed; or deploy its next run with `vault-bridge render`"
+    return Obstacle(text, step, holds=True)
+
+
+def of_untried(
+    newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
+) -> Iterator[Obstacle]:
+    """Yield the services without replicas that alone could prove a version."""
+    if newest.good:
+        return
+    untried = (swarm.service_by_name.get(name) for name in untried_by(newest, secret, swarm))
+    names = [service.name for service in untried if service and not service.desired_tasks]
+    if names:
+        text = f"no task has tried v{newest.identity.version}: {few(names)} is scaled to 0"
+        yield Obstacle(text, f"scale {few(names)} up", holds=True)
+
+
+def of_former(
+    complete: SecretVersion, former: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[Obstacle]:
+    """Yield why former versions are still needed, although all tasks have the complete one."""
+    tasks = (task for version in former for task in swarm.tasks_by_secret.get(version.id, ()))
+    # The tasks of a node that was removed are orphaned in a moment.
+    nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
+    for name, node_id in sorted(nodes.items()):
+        remove = encode.shell("docker", "node", "rm", "--force", node_id)
+        step = f"bring the node {name} back; only if it is switched off for good, `{remove}`"
+        yield Obstacle(f"tasks on the node {name}, which is down, may still use it", step)
+    failures = [] if complete.leased else list(recent_failures(complete, swarm, swarm.as_of))
+    if failures:
+        names = sorted({swarm.service_by_id[task.service_id].name for task in failures})
+        until = timestamp(max(task.seen for task in failures) + LATELY)
+        yield Obstacle(f"a task of {few(names)} has failed, so a rollback stays open until {until}")
+    if others := _other_users(former, swarm):
+        text = f"{few(others)} of the same path has not moved on"
+        yield Obstacle(text, f"see `vault-bridge status` of {few(others)}")
+
+
+def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
+    """Return the names of the other secrets through which services have a former version."""
+    shared = {
+        version.identity
+        for version in former
+        if version.identity in swarm.identities_in_use and version.id not in swarm.used_ids
+    }
+    if not shared:
+        return []
+    users = (v for v in swarm.mirrors if v.identity in shared and v.id in swarm.used_ids)
+    return sorted({version.secret for version in users})
