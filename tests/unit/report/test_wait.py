@@ -134,8 +134,11 @@ def test_only_a_recent_heartbeat_counts(age, result):
     assert results(swarm(RETIRED, BAKED), age=age) == (result, result)
 
 
-@pytest.mark.parametrize(("on", "expected"), [(2, "done done done"), (1, "done rolling done")])
-def test_every_secret_of_a_path_counts_and_one_may_keep_its_value(on, expected):
+@pytest.mark.parametrize(
+    ("on", "running", "unused"),
+    [(2, "done done done", "done done done"), (1, "done rolling done", "rolling rolling done")],
+)
+def test_every_secret_of_a_path_counts_and_one_may_keep_its_value(on, running, unused):
     desired = desired_of(secrets=[wanted("db", "api"), wanted("user", "web"), wanted("spare")])
     secrets = [
         *swarm(RETIRED, BAKED).swarm.secrets,
@@ -144,7 +147,7 @@ def test_every_secret_of_a_path_counts_and_one_may_keep_its_value(on, expected):
         *(secret_of(n, name="spare") for n in (1, 2)),
     ]
     world = world_of(document(2), secrets, [API, service_of("web", f"user_v{on}")])
-    assert results(world, desired=desired) == (expected, expected)
+    assert results(world, desired=desired) == (running, unused)
 
 
 @pytest.mark.parametrize("name", ["db", "other"])
