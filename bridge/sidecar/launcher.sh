@@ -94,7 +94,10 @@ case $subcommand in
   init | wait)  # these use the operator's own access to Vault
     pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME
     for each in ${VAULT_CACERT:-} ${VAULT_CAPATH:-} ${VAULT_CLIENT_CERT:-} ${VAULT_CLIENT_KEY:-} \
-      ${BAO_CACERT:-} "${HOME:-}/.vault-token"; do share "$each"; done ;;
+      ${BAO_CACERT:-} ${BAO_CAPATH:-} ${BAO_CLIENT_CERT:-} ${BAO_CLIENT_KEY:-} \
+      "${BAO_TOKEN_PATH:-}" "${VAULT_TOKEN_PATH:-}" "${HOME:-}/.vault-token"; do
+      [ -z "$each" ] || share "$each"
+    done ;;
   config | render)  # these substitute variables in the stack files that they are given
     for word; do
       case $word in

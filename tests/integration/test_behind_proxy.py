@@ -142,3 +142,23 @@ def test_a_refusal_that_the_proxy_retries(lab, database, leased_database, behind
     behind(retries=retries)
     bridge = lab.start()
     eventually(lambda: advice in bridge.log.read_text())
+
+
+@SHORT
+def test_wait_needs_only_the_address_of_an_agent_with_auto_auth(lab, tls):
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    vault = {"address": lab.vault_address, "ca_file": str(tls[2]), "auth": auth}
+    lab.settings(vault=vault | {"status": {"mount": lab.mount}})
+    lab.secret("key", {"web": {"target": "key"}})
+    lab.service("web", replicas=1)
+    lab.rotate("key")
+    reader = lab.name("reader")
+    lab.vault.policy(reader, lab.cli("policy", "--reader"))
+    lab.start()
+    words = ("wait", f"{lab.mount}/key", "--instance", lab.name("bridge"), "--timeout", "100s")
+    environ = {"VAULT_TOKEN": "", "VAULT_CACERT": str(tls[2])}
+    folder = lab.folder / "agent"
+    agent = VaultProxy(folder, lab.vault, tls, program="agent", auto_auth=True, policy=reader)
+    with closing(agent):
+        lab.run(*words, VAULT_AGENT_ADDR=agent.address, **environ)
+    assert "no token in" in lab.run(*words, code=4, VAULT_ADDR=lab.vault.address, **environ).stderr

@@ -16,39 +16,100 @@ from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
 
 _HELPER = re.compile(r'^[\s{]*"?token_helper"?\s*[=:]\s*"([^"]+)"', re.MULTILINE)
+_BAO_TOKENS = ("BAO_TOKEN", "BAO_TOKEN_PATH")
+
+
+class _NoToken(LoginRefused):
+    """The user has stored no token."""
 
 
 @contextmanager
 def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
-    """Open a session on the user's own token."""
-    # One family of variables, so that no token goes to the other product's server.
-    tool = "bao" if environ.get("BAO_ADDR") and not environ.get("VAULT_ADDR") else "vault"
+    """Open a session on the user's own token; without one, on that of an agent in between."""
+    tool = _tool(environ)
     if tool == "bao":
-        bao = {f"VAULT_{key[4:]}": text for key, text in environ.items() if key.startswith("BAO_")}
-        environ = {**environ, **bao}
-    if not environ.get("VAULT_ADDR"):
+        environ = _as_bao_reads(environ)
+    address_variable = "VAULT_AGENT_ADDR" if environ.get("VAULT_AGENT_ADDR") else "VAULT_ADDR"
+    if not environ.get(address_variable):
         raise click.UsageError("set $VAULT_ADDR to Vault's address")
-    vault = Vault.with_token(vault_from_environment(environ), find_token(environ, tool))
+    settings = vault_from_environment(_with_one_address(environ, address_variable))
+    no_token = None
+    try:
+        vault = Vault.with_token(settings, find_token(environ, tool))
+    except _NoToken as error:
+        # Any address may be that of an agent or a proxy with `use_auto_auth_token`.
+        vault, no_token = Vault.without_token(settings), error
     try:
         yield vault
+    except LoginRefused as error:
+        raise no_token or error from None
     except VaultUnreachable as error:  # its hint names keys of the configuration
-        hint = "check Vault, $VAULT_ADDR and $VAULT_CACERT"
+        hint = f"check Vault, ${address_variable} and $VAULT_CACERT"
+        if tool == "bao":
+            hint = hint.replace("$VAULT_", "$BAO_")
         raise VaultUnreachable(error.message, hint=hint) from None
     finally:
         vault.close()
 
 
+def _tool(environ: Mapping[str, str]) -> str:
+    """Return the command to follow, so that no token goes to the other product's server."""
+    if environ.get("VAULT_ADDR"):
+        return "vault"
+    if not (environ.get("BAO_ADDR") or environ.get("BAO_AGENT_ADDR")):
+        return "vault"
+    if environ.get("VAULT_AGENT_ADDR") and not any(map(environ.get, _BAO_TOKENS)):
+        return "vault"  # the token that would be found may be meant for that agent
+    return "bao"
+
+
+def _as_bao_reads(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables with each ``BAO_`` one, even an empty one, under its ``VAULT_`` name."""
+    merged = dict(environ)
+    merged.pop("VAULT_AGENT_ADDR", None)  # it may be the other product's agent
+    for name, text in environ.items():
+        if name.startswith("BAO_"):
+            merged["VAULT_" + name.removeprefix("BAO_")] = text
+    return merged
+
+
+def _with_one_address(environ: Mapping[str, str], variable: str) -> dict[str, str]:
+    """Leave out the other address: a configuration prefers Vault's own, the commands an agent's."""
+    others = {"VAULT_ADDR", "VAULT_AGENT_ADDR"} - {variable}
+    return {name: text for name, text in environ.items() if name not in others}
+
+
 def find_token(environ: Mapping[str, str], tool: str = "vault") -> str:
-    """Return ``$VAULT_TOKEN``, else the token helper's token, else that in ``~/.vault-token``."""
+    """Return ``$VAULT_TOKEN``, else the token helper's token, else that in the token file."""
     origin, token = "$VAULT_TOKEN", environ.get("VAULT_TOKEN", "").strip()
     if not token:
-        home = Path(environ.get("HOME") or Path.home())
-        helper = _HELPER.search(_text(environ.get("VAULT_CONFIG_PATH") or home / f".{tool}"))
-        origin = helper[1] if helper else str(home / ".vault-token")
-        token = (_ask(origin, environ) if helper else _text(origin)).strip()
-    if not re.fullmatch(r"[!-~]+", token):
-        raise LoginRefused(f"no token in {origin}", hint=f"run `{tool} login`, or set $VAULT_TOKEN")
-    return token
+        origin, token = _stored_token(environ, tool)
+    if re.fullmatch(r"[!-~]+", token):
+        return token
+    hint = f"run `{tool} login`, or set ${tool.upper()}_TOKEN"
+    if tool == "vault" and any(map(environ.get, _BAO_TOKENS)):
+        hint += "; $BAO_TOKEN and $BAO_TOKEN_PATH count only with $BAO_ADDR and without $VAULT_ADDR"
+    if token:  # a damaged token is an error, and no reason to act with an agent's rights
+        raise LoginRefused(f"no token in {origin}", hint=hint)
+    raise _NoToken(f"no token in {origin}", hint=hint)
+
+
+def _stored_token(environ: Mapping[str, str], tool: str) -> tuple[str, str]:
+    """Return where ``login`` stores the token, and the text there."""
+    home = Path(environ.get("HOME") or Path.home())
+    config = environ.get("VAULT_CONFIG_PATH") or f"~/.{tool}"
+    if config.startswith("~/"):
+        config = str(home / config.removeprefix("~/"))
+    if helper := _HELPER.search(_text(config)):
+        if tool == "bao":  # it names the server to the helper, which may keep a token for each
+            address = environ.get("VAULT_AGENT_ADDR") or environ.get("VAULT_ADDR", "")
+            environ = {**environ, "BAO_ADDR": address, "VAULT_ADDR": address}
+        return helper[1], _ask(helper[1], environ).strip()
+    file = str(home / ".vault-token")
+    # Only `bao` knows the variable. Its users may have `VAULT_ADDR`, and then no other file.
+    if environ.get("VAULT_TOKEN_PATH") and (tool == "bao" or not _text(file)):
+        file = environ["VAULT_TOKEN_PATH"]
+    return file, _text(file).strip()
 
 
 def _text(file: str | Path) -> str:

@@ -70,6 +70,12 @@ class Vault:
         settings = replace(settings, auth=TokenFile(""))
         return cls(settings, shared=_new_login(settings, boot_clock, token))
 
+    @classmethod
+    def without_token(cls, settings: VaultSettings) -> Vault:
+        """Return a session for an agent or a proxy that adds its own token; ``auth`` is ignored."""
+        settings = replace(settings, auth=TokenFile(""))
+        return cls(settings, shared=_new_login(settings, boot_clock, tokenless=True))
+
     @property
     def session(self) -> Session:
         """Raw requests with this session's token."""
@@ -210,10 +216,10 @@ class Vault:
 
 
 def _new_login(
-    settings: VaultSettings, clock: Callable[[], float], given: str = ""
+    settings: VaultSettings, clock: Callable[[], float], given: str = "", *, tokenless: bool = False
 ) -> tuple[RateLimit, Login]:
     """Return a login with its own connection, so that a caller can stop waiting for it."""
     limit = RateLimit(settings.max_rps, clock)
     http = Http(settings, limit)
     http.cancellation = http.cancellation.in_place()
-    return limit, Login(http, settings.auth, clock, given)
+    return limit, Login(http, settings.auth, clock, given, tokenless=tokenless)

@@ -27,10 +27,12 @@ class Credential:
 
     Attributes:
         given: A user's token, in place of the content of a token file.
+        tokenless: Whether no token is sent, so that an agent or a proxy adds its own.
     """
 
-    def __init__(self, http: Http, auth: Auth, given: str = "") -> None:
+    def __init__(self, http: Http, auth: Auth, given: str = "", *, tokenless: bool = False) -> None:
         self.given = given
+        self.tokenless = tokenless
         self._http = http
         self._auth = auth
         self._unwrapped: tuple[bytes, str] | None = None
@@ -74,6 +76,8 @@ class Credential:
 
     def read(self) -> Files:
         """Read the files; return nothing if that fails, or if one cannot be a credential."""
+        if self.tokenless:
+            return (b"",)
         try:
             files = tuple(map(self._content, self.names))
             return () if any(map(self._fault, self.names, files)) else files

@@ -103,6 +103,7 @@ class Login:
         http: A connection of its own.
         clock: Monotonic seconds.
         given: A user's token, in place of the content of a token file.
+        tokenless: Whether no token is sent, so that an agent or a proxy adds its own.
 
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
@@ -110,12 +111,20 @@ class Login:
         provisional: Accessors of custody tokens that a proxy may have renewed, and we have not.
     """
 
-    def __init__(self, http: Http, auth: Auth, clock: Callable[[], float], given: str = "") -> None:
+    def __init__(
+        self,
+        http: Http,
+        auth: Auth,
+        clock: Callable[[], float],
+        given: str = "",
+        *,
+        tokenless: bool = False,
+    ) -> None:
         self._http = http
         self._auth = auth
         self._clock = clock
         self._token: _Token | None = None
-        self._credential = Credential(http, auth, given)
+        self._credential = Credential(http, auth, given, tokenless=tokenless)
         self._used: Files = ()
         self._refused: Files | None = None
         self._refusals: tuple[float, ...] = ()
@@ -254,7 +263,7 @@ class Login:
         Raises:
             LoginRefused: The token comes from a file, so it is not known whether it is fresh.
         """
-        if self._credential.given:
+        if self._credential.given or self._credential.tokenless:
             raise LoginRefused(
                 "Vault does not accept the token", hint="run `vault login`, or set `$VAULT_TOKEN`"
             )

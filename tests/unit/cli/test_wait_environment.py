@@ -1,0 +1,83 @@
+"""`wait` finds its server and token as `vault` and `bao` do, and keeps their tokens apart."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.cli.wait.environment import connect
+from bridge.errors import LoginRefused
+from tests.support.answers import Reply, answers
+
+TOKEN = Reply(200, {"data": {"ttl": 0}})
+
+
+@pytest.fixture
+def sent(tmp_path):
+    """Return a function that tells which server gets which token and namespace."""
+    (tmp_path / ".vault-token").write_text("home")
+    (tmp_path / "file").write_text("file\n")
+    (tmp_path / "config").write_text(f'token_helper = "{tmp_path}/helper"')
+    (tmp_path / "helper").write_text('#!/bin/sh\nprintf "helper%s" "${BAO_ADDR:+-told}"')
+    (tmp_path / "helper").chmod(0o700)
+    with answers() as a, answers() as b:
+        a.reply = b.reply = lambda _: TOKEN
+        places = {"A": a.address, "B": b.address, "FILE": str(tmp_path / "file")}
+
+        def send(variables: str) -> str:
+            pairs = (each.split("=") for each in variables.split())
+            environ = {name: places.get(text, text) for name, text in pairs}
+            with connect({"HOME": str(tmp_path), **environ}) as vault:
+                vault.session.token()
+            assert len(a.requests + b.requests) == 1
+            headers = (a.requests + b.requests)[0].headers
+            words = [headers.get("X-Vault-Token"), headers.get("X-Vault-Namespace")]
+            return " ".join(["A" if a.requests else "B", *filter(None, words)])
+
+        yield send
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ("VAULT_AGENT_ADDR=A", "A home"),
+        ("BAO_AGENT_ADDR=A BAO_TOKEN=b", "A b"),
+        ("VAULT_ADDR=A VAULT_AGENT_ADDR=B", "B home"),
+        ("BAO_ADDR=A BAO_AGENT_ADDR=B", "B home"),
+        ("VAULT_ADDR=A VAULT_PROXY_ADDR=B", "B home"),
+        ("BAO_ADDR=A BAO_TOKEN_PATH=FILE", "A file"),
+        ("BAO_ADDR=A VAULT_TOKEN_PATH=FILE", "A file"),
+        ("BAO_ADDR=A BAO_TOKEN_PATH=FILE BAO_TOKEN=b", "A b"),
+        ("BAO_ADDR=A BAO_TOKEN_PATH=/nonexistent", "A"),
+        ("VAULT_ADDR=A VAULT_TOKEN_PATH=FILE", "A home"),
+        ("VAULT_ADDR=A VAULT_TOKEN_PATH=FILE HOME=/nonexistent", "A file"),
+        ("BAO_ADDR=A VAULT_TOKEN=v", "A v"),
+        ("BAO_ADDR=A VAULT_TOKEN=v BAO_TOKEN=", "A home"),
+        ("VAULT_ADDR=A VAULT_CONFIG_PATH=~/config", "A helper"),
+        ("BAO_AGENT_ADDR=A BAO_CONFIG_PATH=~/config BAO_TOKEN_PATH=FILE", "A helper-told"),
+        ("BAO_ADDR=A BAO_NAMESPACE=b VAULT_NAMESPACE=v", "A home b"),
+        ("VAULT_AGENT_ADDR=A BAO_NAMESPACE=b VAULT_NAMESPACE=v", "A home v"),
+    ],
+)
+def test_server_and_token_are_those_of_the_commands(sent, variables, expected):
+    assert sent(variables) == expected
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ("VAULT_ADDR=A VAULT_TOKEN=v BAO_ADDR=B BAO_TOKEN=b", "A v"),
+        ("VAULT_ADDR=A VAULT_TOKEN=v BAO_AGENT_ADDR=B", "A v"),
+        ("VAULT_ADDR=A BAO_TOKEN_PATH=FILE", "A home"),
+        ("VAULT_AGENT_ADDR=A BAO_TOKEN=b", "A home"),
+        ("VAULT_AGENT_ADDR=A VAULT_TOKEN=v BAO_ADDR=B", "A v"),
+        ("VAULT_AGENT_ADDR=A BAO_ADDR=B BAO_TOKEN=b", "B b"),
+    ],
+)
+def test_no_token_goes_to_the_other_products_server(sent, variables, expected):
+    assert sent(variables) == expected
+
+
+def test_damaged_token_is_not_replaced_by_an_agents(sent, tmp_path):
+    (tmp_path / ".vault-token").write_text("two words")
+    with pytest.raises(LoginRefused, match="no token in"):
+        sent("VAULT_AGENT_ADDR=A")
