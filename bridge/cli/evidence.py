@@ -114,6 +114,7 @@ def evidence(
     if public_key and not verdict.signed and not verdict.faults:
         why = "it has signed no record: the log was rewritten, or is not signed yet"
         verdict = replace(verdict, faults=(Fault(str(public_key), why),))
+    verdict = _masked(verdict)
     wanted = RecordFilter(secret, service, since, until)
     _must_be_known(wanted, verdict.records, found)
     words = [compared, *_signed(verdict, verifier)]
@@ -124,6 +125,22 @@ def evidence(
     report = Report(verdict=verdict, wanted=wanted, limits=limits, made=time.time(), checked=words)
     _show(report, options=options, as_csv=as_csv, as_page=as_page)
     sys.exit(Exit.HELD if verdict.faults else Exit.DONE)
+
+
+def _masked(verdict: Verdict) -> Verdict:
+    """Mask the messages of verified records: an earlier release has written them unmasked (I6)."""
+    from bridge.model.text.masking import mask_stored_text
+
+    records: list[Record] = []
+    notes = list(verdict.notes)
+    for record in verdict.records:
+        message = record.get("message")
+        if isinstance(message, str) and (masked := mask_stored_text(message)) != message:
+            records.append({**record, "message": masked})
+            notes.append(f"record {record.get('seq')} is shown masked: it may quote a value")
+        else:
+            records.append(record)
+    return replace(verdict, records=tuple(records), notes=tuple(notes))
 
 
 def _show(report: Report, *, options: Options, as_csv: bool, as_page: bool) -> None:

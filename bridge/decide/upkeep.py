@@ -24,6 +24,7 @@ from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import has_run_on, untried_by
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import masked_marks
 from bridge.model.stored.requests import APPROVED, Approval
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp
@@ -58,6 +59,7 @@ def _of_name(
         *failing_marks(target, known.now),
         *unused_marks(target, swarm, known.now),
         *blocks_over(target, states),
+        *_unmasked_marks(target, known),
     )
     pruning = prune(target, swarm, known.desired.retain, known.now)
     chains = one_by_one(*marks)
@@ -65,6 +67,19 @@ def _of_name(
         chains += one_by_one(*deletion_marks(target), *pruning.removals)
     chains += (*_verdicts(target, known), *approvals_over(target, swarm.approvals))
     return Decision(chains=chains, wake=(*pruning.wake, *_deletions(target, known)))
+
+
+def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:
+    """Rewrite the marks in which an earlier release has stored a part of a value (I6).
+
+    The note has no labels of its own, since every write masks the marks that it finds. So it cannot
+    bring back one that another action of this cycle drops.
+    """
+    for version in target.own:
+        secret = context.swarm.secret_by_id.get(version.id)
+        if secret and masked_marks(secret.labels):
+            why = "a label quoted content, and is masked now"
+            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why)
 
 
 def _verdicts(target: Target, known: Context) -> tuple[Chain, ...]:

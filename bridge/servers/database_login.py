@@ -15,6 +15,7 @@ from typing import Any
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
+from bridge.model.text.masking import mask_values
 from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
@@ -52,9 +53,8 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any]) -> str:
     try:
         _LOGINS[precheck.engine](precheck, user, password)
     except _Refusal as refusal:
-        said = " ".join(refusal.text.split())
-        for hidden in (password, user):
-            said = said.replace(hidden, MASK) if hidden else said
+        said = " ".join(mask_values(refusal.text, [password]).split())
+        said = said.replace(user, MASK) if user else said
         if refusal.of_credential:
             return f"{precheck.engine} refuses the new credential: {said}"
         raise _unknown(precheck, said, refusal.hint) from None

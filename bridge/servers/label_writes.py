@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from bridge.errors import NameTaken, OutOfSequence
+from bridge.model.stored.marks import masked_marks
 from bridge.model.stored.state_size import within_limits
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.versions.labels import PREFIX, TROUBLE
@@ -22,6 +23,8 @@ def write_labels(
 ) -> None:
     """Write labels of a Docker secret, and keep the labels that others write.
 
+    Marks that an earlier release left unmasked are masked by the same write.
+
     Args:
         tries: Number of attempts if others write at the same time.
 
@@ -33,6 +36,7 @@ def write_labels(
         raw = swarm.secret(secret_id)
         labels = dict(raw["Spec"].get("Labels") or {})
         wanted = {key: value for key, value in {**labels, **put}.items() if key not in drop}
+        wanted |= masked_marks(wanted)
         if wanted == labels:
             return
         try:

@@ -17,6 +17,7 @@ from docker.utils import parse_repository_tag
 from bridge.errors import SwarmRefused, SwarmUnreachable
 from bridge.model.cycle.leadership import Holder, lease_config_name
 from bridge.model.swarm.service import STACK
+from bridge.model.text.masking import mask_engine_text
 from bridge.report.setup.first_config import MOUNTED
 
 Json = dict[str, Any]
@@ -36,7 +37,7 @@ def open_engine(host: str = SOCKET) -> Iterator[Engine]:
         with closing(docker.APIClient(base_url=host, version="auto")) as api:
             yield Engine(api)
     except (docker.errors.DockerException, requests.RequestException) as error:
-        why = getattr(error, "explanation", None) or error
+        why = mask_engine_text(str(getattr(error, "explanation", None) or error))
         raise SwarmUnreachable(f"the engine cannot be used: {why}") from None
 
 
@@ -135,7 +136,7 @@ class Engine:
             for task in self.tasks(service):
                 if found := self._read(task, paths):
                     return found
-                why = task["Status"].get("Err", "")
+                why = mask_engine_text(task["Status"].get("Err", ""))
             time.sleep(0.1)
         raise SwarmRefused(
             f"no task with the bridge's login starts on this node ({why or 'timed out'})",

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from bridge.errors import BridgeError, Exit, SwarmUnreachable
 from bridge.model.cycle.leadership import Holder
+from bridge.model.text.masking import mask_engine_text
 from bridge.sidecar.deployment import CONFIG, IMAGE_ID, Deployment
 from bridge.sidecar.engine import Engine, Json, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher
@@ -68,7 +69,7 @@ def _error_of(task: Json) -> str:
     """Return why a task failed. Swarm stores no error for one that exits with 0 on SIGTERM."""
     if task["Status"]["State"] == "complete":
         return "a task exited with 0, as when it is stopped as unhealthy"
-    return str(task["Status"].get("Err", ""))
+    return mask_engine_text(str(task["Status"].get("Err", "")))
 
 
 def up_to_date(service: Json, tasks: Sequence[Json]) -> list[Json]:

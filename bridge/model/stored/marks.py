@@ -20,7 +20,8 @@ from enum import StrEnum
 from typing import Any
 
 from bridge.model.reasons import Reason
-from bridge.model.versions.labels import ASIDE
+from bridge.model.text.masking import mask_engine_text
+from bridge.model.versions.labels import ASIDE, BLOCKED
 
 OF = "Of"
 """Key of a recorded reference with the id of its version, if that is not its ``SecretID``."""
@@ -164,6 +165,8 @@ class Quarantine:
         try:
             raw = json.loads(text)
             by, at, why = By(raw["by"]), str(raw["at"]), str(raw["why"])
+            if by != By.OPERATOR:  # an operator's own reason is compared with the request's
+                why = mask_engine_text(why)  # an earlier release has stored task errors unmasked
             return cls(by, at, why, bool(raw.get("tried")))
         except (ValueError, KeyError, TypeError):
             return cls(By.OPERATOR, "", "its label `aside` cannot be read")
@@ -181,7 +184,7 @@ class Blocked:
     A label of the Docker secret keeps it. The roll is tried again by itself.
 
     Attributes:
-        why: Description for people, with the engine's own words.
+        why: Description for people, with the engine's masked error.
         at: When it was blocked or tried again, RFC 3339.
         tries: How many times in a row it was blocked.
         seen: Fingerprint of the nodes and of the service at that time. Once it differs, the roll
@@ -212,7 +215,7 @@ class Blocked:
             raw = json.loads(text)
             return cls(
                 reason=Reason(raw["reason"]),
-                why=str(raw["why"]),
+                why=mask_engine_text(str(raw["why"])),  # as in ``Quarantine.read``
                 at=str(raw["at"]),
                 tries=int(raw.get("tries", 1)),
                 seen=str(raw.get("seen", "")),
@@ -221,3 +224,20 @@ class Blocked:
             )
         except (ValueError, KeyError, TypeError, AttributeError):
             return None
+
+
+def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the marks that an earlier release left unmasked, as they are written now (I6)."""
+    masked = {}
+    for label, text in labels.items():
+        mark: Quarantine | Blocked | None = None
+        if label.startswith(BLOCKED):
+            mark = Blocked.read(text)
+        elif label.startswith(ASIDE):
+            mark = Quarantine.read(text)
+        if mark is None or not mark.at:
+            continue  # a damaged label stays as it is
+        stored = json.loads(text)
+        if str(stored["why"]) != mark.why:
+            masked[label] = json.dumps(stored | {"why": mark.why})
+    return masked

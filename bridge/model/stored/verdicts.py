@@ -10,6 +10,7 @@ import json
 from dataclasses import dataclass
 
 from bridge.model.reasons import Reason
+from bridge.model.text.masking import mask_stored_text
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Identity
 
@@ -69,6 +70,11 @@ class Refusal:
     message: str
     at: str
     services: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        # An earlier release has stored messages unmasked (I6). A new one is treated alike, or it
+        # would differ from its own label, and be written in every cycle.
+        object.__setattr__(self, "message", mask_stored_text(self.message))
 
     @property
     def text(self) -> str:

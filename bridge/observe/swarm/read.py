@@ -27,6 +27,7 @@ from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import fingerprint, frame_of, setup_of, surroundings_of
 from bridge.model.swarm.service import STACK, Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView, Unread
+from bridge.model.text.masking import mask_engine_text
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import (
     REFUSED,
@@ -248,6 +249,11 @@ def _text(value: Any) -> str:
     return intern(value)
 
 
+def _message(value: Any) -> str:
+    """Read a message of the engine, which may quote a value (I6)."""
+    return _text(mask_engine_text(value)) if value else ""
+
+
 def _texts(value: Any) -> Mapping[str, str]:
     """Read labels."""
     return {_text(key): _text(each) for key, each in (value or {}).items()}
@@ -326,7 +332,7 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         desired_tasks=int((raw.get("ServiceStatus") or {}).get("DesiredTasks", 0)),
         runs_once=restart == "none",
         update=_update_state(status.get("State")),
-        update_message=_text(status.get("Message") or ""),
+        update_message=_message(status.get("Message")),
         update_started=_seconds(status.get("StartedAt")),
         update_completed=_seconds(status.get("CompletedAt")),
         monitor=(config.get("Monitor") or 0) / _NANO or _DEFAULT_MONITOR,
@@ -433,7 +439,7 @@ def _task(raw: Json, down: Collection[str], known: Collection[str] | None) -> Ta
         state=_text(status["State"]),
         desired_state=_text(raw["DesiredState"]),
         secret_ids=frozenset(_text(ref["SecretID"]) for ref in container.get("Secrets") or ()),
-        error=_text(status.get("Err") or ""),
+        error=_message(status.get("Err")),
         node=node,
         lost=bool(node) and (node in down or gone),
         seen=_seconds(status.get("Timestamp")),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, cast
 
 from bridge.errors import (
@@ -15,6 +16,7 @@ from bridge.errors import (
     Cancelled,
     NotFound,
     OutOfSequence,
+    SwarmError,
     SwarmRefused,
     SwarmUnreachable,
 )
@@ -22,6 +24,7 @@ from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.engine_rights import Right
+from bridge.model.text.masking import mask_values
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.swarm.connection import Connection
 
@@ -119,7 +122,8 @@ class Swarm:
         body: Json = {"Name": name, "Data": _encoded(data), "Labels": dict(labels)}
         if template_driver:
             body["Templating"] = {"Name": template_driver}
-        return str(self._send(rights.CREATE_SECRET, body=body)["ID"])
+        with _masking(data):
+            return str(self._send(rights.CREATE_SECRET, body=body)["ID"])
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
         """Return whether a Docker secret contains exactly this data; nothing is written.
@@ -129,14 +133,15 @@ class Swarm:
         for the same.
         """
         body = {"Name": name, "Data": _encoded(data), "Labels": {}}
-        try:
-            self._send(rights.LABEL_SECRET, {"version": 0}, body, id=secret_id)
-        except OutOfSequence:
-            return True
-        except SwarmRefused as error:
-            if "only updates to Labels are allowed" in error.message:
-                return False
-            raise
+        with _masking(data):
+            try:
+                self._send(rights.LABEL_SECRET, {"version": 0}, body, id=secret_id)
+            except OutOfSequence:
+                return True
+            except SwarmRefused as error:
+                if "only updates to Labels are allowed" in error.message:
+                    return False
+                raise
         raise SwarmRefused(f"the engine accepted version 0 of secret {name}")
 
     def set_secret_labels(
@@ -217,6 +222,16 @@ def _name(raw: Any) -> object:
     """Return an object's name; None if it is not understood."""
     spec = raw.get("Spec") if isinstance(raw, dict) else None
     return spec.get("Name") if isinstance(spec, dict) else None
+
+
+@contextmanager
+def _masking(data: Concealed) -> Iterator[None]:
+    """Mask a request's value in its error: a proxy or a plugin may repeat the body (I6)."""
+    try:
+        yield
+    except SwarmError as error:
+        values = _encoded(data), data.reveal().decode(errors="replace")
+        raise type(error)(mask_values(error.message, values), hint=error.hint) from None
 
 
 def _encoded(data: Concealed) -> str:

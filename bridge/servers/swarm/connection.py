@@ -35,6 +35,7 @@ from bridge.errors import (
 )
 from bridge.model.configuration.settings import DockerSettings, SshAddress
 from bridge.model.swarm.engine_rights import VERSION, Right
+from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, Ending
 from bridge.servers.swarm.ssh import SshAdapter, SshFailed
@@ -362,14 +363,15 @@ def _session(settings: DockerSettings) -> tuple[requests.Session, str]:
 
 
 def _error_message(answer: requests.Response) -> str:
-    """Return the message of an error answer; empty if there is none."""
+    """Return the message of an error answer, masked (I6); empty if there is none."""
     if answer.ok and not answer.is_redirect:
         return ""
     try:
         message = answer.json().get("message")
     except (ValueError, AttributeError):
         message = None
-    return str(message or answer.text.strip() or f"{answer.status_code} {answer.reason}")
+    text = str(message or answer.text.strip() or f"{answer.status_code} {answer.reason}")
+    return mask_engine_text(text)
 
 
 def _numbers(version: str) -> tuple[int, ...]:

@@ -14,6 +14,7 @@ from urllib.parse import unquote
 import requests
 
 from bridge.errors import DatabaseUnreachable, NotVault, VaultUnreachable
+from bridge.model.text.masking import mask_database_text, mask_statement
 
 MOST_PATIENCE = 60.0
 """Most seconds that ``Retry-After`` may ask for."""
@@ -24,13 +25,24 @@ _SENSITIVE = ("lease_id", "accessor", "role_id", "secret_id", "jwt", "token")
 _WORD = 12
 """A shorter value is hidden only in quotes: it may also be a word of Vault's message."""
 
-_QUOTED = re.compile(r"""( near | string |\btype [\w ]+: )(?:["'].*["']|["'].*)""")
-"""The part of a statement that a database quotes if it does not understand it, often to its end."""
+_ISSUES = re.compile(r"/(creds|sts|rotate-role)/")
+"""Paths for which Vault sends a new password to another server, whose errors it passes on."""
+
+_OF_THE_ROLE = re.compile(r"unknown role|no static role|namespace not found|no handler for route")
+"""Vault's own refusals on these paths, besides ``_LASTING``; they quote only names."""
 
 
 def without_statement(text: str) -> str:
     """Return a database's answer without the quoted statement, which contains the password."""
-    return _QUOTED.sub(r"\1...", text)
+    return mask_database_text(text)
+
+
+def _masked(error: str, place: str) -> str:
+    """Return one of Vault's messages without a password that another server has quoted (I6)."""
+    error = without_statement(error)
+    if _ISSUES.search(place) and not (_OF_THE_ROLE.search(error) or _LASTING.search(error)):
+        return mask_statement(error)  # the wording of most plugins is not known
+    return error
 
 
 class HttpError(Exception):
@@ -41,9 +53,10 @@ class HttpError(Exception):
 
     Attributes:
         place: The API path.
-        errors: Vault's own messages.
+        errors: Vault's own messages, not masked.
         forbidden: Whether it was denied, because of a dead token or of a missing policy.
         text: Status and messages on one line, safe to print.
+        database_is_away: Whether the messages speak of a database that cannot be used now.
         body: None if the answer is not Vault's.
         retry_after: Seconds that the server asks to wait; 0 if it does not.
         location: Target of a redirect.
@@ -59,10 +72,10 @@ class HttpError(Exception):
             body = {"errors": []}  # KV's answer for a missing path
         self.body: Json | None = body if _is_vaults(body) else None
         self.errors: tuple[str, ...] = tuple((self.body or {}).get("errors") or ())
-        words = "; ".join(without_statement(" ".join(error.split())) for error in self.errors)
-        for key, value in (sent or {}).items():
-            if key in _SENSITIVE and value:
-                words = words.replace(f'"{value}"' if len(value) < _WORD else value, "...")
+        lines = [_without_sent(" ".join(error.split()), sent or {}) for error in self.errors]
+        words = "; ".join(_masked(line, self.place) for line in lines)
+        # Masking may take the words away that show it.
+        self.database_is_away = _database_is_away("; ".join(lines))
         self.text = f"{self.status} {words}".strip()
         wait = answer.headers.get("Retry-After", "")
         self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
@@ -82,6 +95,13 @@ class HttpError(Exception):
         """Whether a standby has not reached ``X-Vault-Index`` yet; OpenBao says so with a 429."""
         silent = self.status == HTTPStatus.TOO_MANY_REQUESTS and not self.errors
         return self.body is not None and (silent or self.status == HTTPStatus.PRECONDITION_FAILED)
+
+
+def _without_sent(error: str, sent: Json) -> str:
+    for key, value in sent.items():
+        if key in _SENSITIVE and value:
+            error = error.replace(f'"{value}"' if len(value) < _WORD else value, "...")
+    return error
 
 
 def _is_vaults(body: Any) -> bool:
@@ -112,7 +132,7 @@ def outage(answer: HttpError, address: str, *, database: bool) -> VaultUnreachab
         words = f"is not reached (a {answer.status} that is not Vault's)"
         hint = "check the proxy or load balancer in between, and `vault.address`"
     elif database and _ENGINE_ERROR.match(answer.text) and not _NOT_READY.search(answer.text):
-        if not _database_is_away(answer.text):
+        if not answer.database_is_away:
             return None
         kind, words = DatabaseUnreachable, f"cannot use the database now ({answer.text})"
     elif not answer.passes:

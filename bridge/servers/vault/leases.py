@@ -17,6 +17,7 @@ from urllib.parse import quote, urlencode
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
+from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.servers.vault.http import CATCH_UP, FORCED_TOKEN, HttpError, Json
@@ -275,6 +276,8 @@ def _not_issued(error: HttpError, role: Source) -> VaultError:
     elif not hint and (refused := refused_statement(error.text)):
         message = f"the database refuses a creation statement of {role}: {refused}"
         hint = "correct the role's `creation_statements`"
+        if MASK in refused:
+            hint += "; `vault read` of that path shows the masked part"
     return missing(error, role) or VaultRefused(reason, message, hint=hint)
 
 

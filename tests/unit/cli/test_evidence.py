@@ -249,3 +249,17 @@ def test_a_log_without_signatures_does_not_pass_a_public_key(file):
     done = _run("--offline", "--public-key", str(key), str(file))
     assert done.exit_code == 3
     assert "Whole:" not in done.stderr
+
+
+@pytest.mark.parametrize("flags", [(), ("--json",), ("--csv",), ("--report",)])
+def test_record_of_an_earlier_release_is_verified_and_shown_masked(
+    tmp_path: Path, flags: tuple[str, ...]
+) -> None:
+    error = 'failed to expand templated secret i5: template: expansion:1: bad number "1Hunter2"'
+    records, _ = chained([{**each, "message": error} for each in RECORDS])
+    file = tmp_path / "audit.jsonl"
+    file.write_text("".join(json.dumps(each) + "\n" for each in records))
+    done = _run(str(file), *flags)
+    assert done.exit_code == 0
+    assert "Hunter2" not in done.output
+    assert "record 1 is shown masked" in done.output
