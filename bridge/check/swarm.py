@@ -177,6 +177,13 @@ def _with_referrers(desired: Desired, view: SwarmView) -> Desired:
     return replace(desired, secrets=tuple(secrets))
 
 
+def _unmapped(desired: Desired, view: SwarmView) -> frozenset[str]:
+    """Return the ids of the versions of secrets that have left the configuration."""
+    configured = {secret.name for secret in desired.secrets}
+    own = (version for version in view.mirrors if version.instance == desired.instance)
+    return frozenset(version.id for version in own if version.secret not in configured)
+
+
 def _check_services(
     desired: Desired,
     view: SwarmView,
@@ -185,6 +192,7 @@ def _check_services(
     nodes: Sequence[Json],
 ) -> Iterator[Finding]:
     advised: set[str] = set()
+    unmapped = _unmapped(desired, view)
     for secret in desired.secrets:
         for mapping in secret.services:
             where = _where(secret, mapping)
@@ -194,7 +202,7 @@ def _check_services(
                 message = missing_service(mapping.service, secret, view, desired.instance)
                 yield Finding(Level.ERROR, where, message, Exit.HELD)
                 continue
-            yield from _check_mapping(secret, mapping, service, view, desired.instance)
+            yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
             if service.id not in advised and not service.exits:
                 advised.add(service.id)
                 lack = lack_of_room(raw["Spec"], nodes)
@@ -225,6 +233,7 @@ def _check_mapping(
     service: Service,
     view: SwarmView,
     instance: str,
+    unmapped: frozenset[str],
 ) -> Iterator[Finding]:
     where = _where(secret, mapping)
     if service.reruns:
@@ -235,7 +244,10 @@ def _check_mapping(
         return
     yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
     own = {mirror.id for mirror in view.mirrors_of(instance, secret.name)}
-    files = files_of(service, secret.name, mapping.files, own, view, named=secret.content.by_file)
+    named, former = secret.content.by_file, secret.former_names
+    files = files_of(
+        service, secret.name, mapping.files, own, view, unmapped, named=named, former_names=former
+    )
     if files.hold:
         message = f"{files.hold.reason}: {files.hold.message}"
         yield Finding(Level.ERROR, where, message, Exit.HELD)
@@ -277,7 +289,7 @@ def _check_stacks(
 
 def _names_of(secret: DesiredSecret, view: SwarmView, instance: str) -> frozenset[str]:
     """Return the names of the Docker secrets with versions of one, also of hand-made ones."""
-    stems = secret.names.values()
+    stems = secret.known_as
     hand_made = (
         found.name
         for found in view.secrets

@@ -111,7 +111,7 @@ def _compared(
     view = look_at_swarm(swarm, desired.instance, now)
     with closing(Vault(configuration.settings.vault)) as vault:
         known = secrets_of(desired, names, vault, view, now)
-        owners = {n: each.name for each in known.values() for n in (each.name, *each.adopt_names)}
+        owners = {n: each.name for each in known.values() for n in (each.name, *each.former_names)}
         for name in names or known:
             if name not in known:
                 refused[name] = "it is not in the configuration: add it there first"

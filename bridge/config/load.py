@@ -301,9 +301,22 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
         stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
         adopt_names=tuple(secret.adopt_names),
+        file_stack_keys=tuple(_file_stack_keys(secret)),
+        file_adopt_names=tuple(_file_adopt_names(secret)),
         mistake=lacking_field(kind, section, content),
         rotates=_rotates(secret),
     )
+
+
+def _file_stack_keys(secret: Secret) -> Iterator[tuple[str, str, str]]:
+    for name, file in (secret.files or {}).items():
+        for stack, keys in file.stack_keys.items():
+            yield from ((name, stack, key) for key in keys)
+
+
+def _file_adopt_names(secret: Secret) -> Iterator[tuple[str, str]]:
+    for name, file in (secret.files or {}).items():
+        yield from ((name, former) for former in file.adopt_names)
 
 
 def _rotates(secret: Secret) -> tuple[tuple[str, bool], ...]:

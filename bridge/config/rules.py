@@ -291,10 +291,6 @@ def _matches(data: object, pattern: tuple[str, ...], at: Key = ()) -> Iterator[t
 
 
 _PER_FILE = ("format", "template", "decode")
-_FOR_ONE_FILE = {
-    "stack_keys": "`vault-bridge render COMPOSE_FILE` finds the key of each file",
-    "adopt_names": "hand-made files are replaced, not adopted",
-}
 
 
 def files_in(secret: object) -> Mapping[str, Any]:
@@ -332,13 +328,31 @@ def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
 
 
 def _beside_files(name: str, secret: Mapping[str, Any]) -> Mistakes:
-    keys: list[tuple[str, ...]] = [(key,) for key in _PER_FILE if key in secret]
+    of_one_file = (*_PER_FILE, "stack_keys", "adopt_names")
+    keys: list[tuple[str, ...]] = [(key,) for key in of_one_file if key in secret]
     keys += [("kv", "field")] if "field" in mapping(secret.get("kv")) else []
     for key in keys:
         yield ("secrets", name, *key), "each of the `files` has its own: move this there"
-    for only, instead in _FOR_ONE_FILE.items():
-        if only in secret:
-            yield ("secrets", name, only), f"this is for a secret without `files`: {instead}"
+
+
+def _former_names(data: Mapping[str, Any]) -> Mistakes:
+    """Yield the former names of files that something else has too: a stack's key means one."""
+    owners: dict[str, str] = {}
+    for name, secret in mapping(data.get("secrets")).items():
+        own = [name_of_file(name, str(file)) for file in files_in(secret) or [""]]
+        owners |= {stem: stem for stem in own}
+        owners |= dict.fromkeys(_adopt_names(secret), name)
+    for key, file in _matches(data, ("secrets", "*", "files", "*")):
+        stem = name_of_file(str(key[1]), str(key[3]))
+        for former in _adopt_names(file):
+            if owners.setdefault(former, stem) != stem:
+                message = f"`{former}` stands for `{owners[former]}` already: keep it in one place"
+                yield (*key, "adopt_names"), message
+
+
+def _adopt_names(section: object) -> list[str]:
+    names = mapping(section).get("adopt_names")
+    return [str(name) for name in names] if isinstance(names, list) else []
 
 
 def _of_content(file: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
@@ -375,6 +389,7 @@ _RULES = (
     _origins,
     _kinds,
     mistakes_in_files,
+    _former_names,
     _trees,
     _lease_rules,
     _ages,

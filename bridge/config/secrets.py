@@ -208,6 +208,10 @@ class File(Model):
     """Whether the file counts for the secret's age, which is that of its oldest file. Absent: it
     does, unless the last word of its `field`, or without one of its name, is `user`, `username`,
     `host`, `port` or `ca`."""
+    stack_keys: dict[Text, list[Text]] = {}
+    """As for a secret."""
+    adopt_names: list[Text] = []
+    """The hand-made Docker secrets that this file replaces, as in `[site.crt]`."""
 
 
 class Secret(Model):
@@ -248,8 +252,8 @@ class Secret(Model):
     """For `render`: the keys that stacks have for it below their `secrets`, where these are not its
     name, as in `{blog: [token]}`. `config convert` writes this."""
     adopt_names: list[Text] = []
-    """For `adopt` and `render`: its hand-made Docker secrets that are not called `NAME` or
-    `NAME_vN`, as in `[tls-key.7]`. `config convert` writes this."""
+    """Its hand-made Docker secrets that are not called `NAME` or `NAME_vN`, as in `[tls-key.7]`.
+    `adopt` takes them over, or a rollout replaces them. `config convert` writes this."""
 
 
 @cache

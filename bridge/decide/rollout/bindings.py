@@ -124,7 +124,10 @@ def bindings_by_service(
         users |= {by_name[each].id: by_name[each] for each in listed if each in by_name}
         for service in users.values():
             fields, named = listed.get(service.name, ()), target.secret.content.by_file
-            files = files_of(service, name, fields, ids, swarm, unmapped, named=named)
+            former = target.secret.former_names
+            files = files_of(
+                service, name, fields, ids, swarm, unmapped, named=named, former_names=former
+            )
             binding = _bind(service, target, own, files, swarm, name in apply_fields)
             found.setdefault(service.id, {})[name] = binding
     return {service_id: each | _conflicts(each, swarm) for service_id, each in found.items()}

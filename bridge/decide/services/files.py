@@ -113,6 +113,7 @@ def files_of(
     unmapped: AbstractSet[str] = frozenset(),
     *,
     named: Collection[str] = ("",),
+    former_names: Mapping[str, str] | None = None,
 ) -> Files:
     """Return the files that a service has or should have of a secret.
 
@@ -122,6 +123,7 @@ def files_of(
         own: Ids of the secret's mirrors.
         unmapped: Ids of the mirrors of secrets that the configuration no longer has.
         named: The secret's files, as in ``Content.by_file``.
+        former_names: As in ``DesiredSecret``.
     """
     references = service.references_to(own)
     if hold := _unknown_file(service, name, files, named):
@@ -131,7 +133,8 @@ def files_of(
     by_file, taken = _by_file(name, files, named), dict[str, str]()
     for file, entries in by_file.items():
         has = any(ref.file == file for ref in references)
-        ids = _hand_made(service, name_of_file(name, file), entries, own, swarm, has=has)
+        names = _known_as(name, file, former_names or {})
+        ids = _hand_made(service, names, entries, own, swarm, unmapped, has=has)
         if isinstance(ids, Hold):
             return Files(references=references, hold=replace(ids, secret=name))
         taken |= dict.fromkeys(ids | _renamed(service, entries, unmapped), file)
@@ -144,6 +147,11 @@ def files_of(
         service, name, by_file, Files(references=references, becomes=becomes, drops=drops)
     )
     return found if found.hold else _foreseen(service, name, found, swarm)
+
+
+def _known_as(name: str, file: str, former_names: Mapping[str, str]) -> tuple[str, ...]:
+    former = (each for each, its_file in former_names.items() if its_file == file)
+    return (name_of_file(name, file), *former)
 
 
 def _unknown_file(
@@ -304,16 +312,18 @@ def _shared(by_file: Iterable[tuple[str, Reference]]) -> str:
 
 def _hand_made(
     service: Service,
-    name: str,
+    names: tuple[str, ...],
     files: tuple[FileFields, ...],
     own: AbstractSet[str],
     swarm: SwarmView,
+    unmapped: AbstractSet[str],
     *,
     has: bool,
 ) -> frozenset[str] | Hold:
     """Return the ids of the hand-made secrets to move from.
 
-    The labels decide, not the name: what carries those of a bridge was not made by hand.
+    ``names`` are the file's own name and its former ones. The labels decide, not the name: what
+    carries those of a bridge is left alone, unless its secret has left this configuration.
 
     1. The files have targets: each hand-made secret under one of these. The engine refuses two
        references with one target, so what has it now is to be replaced.
@@ -323,10 +333,13 @@ def _hand_made(
        is not this bridge's to move.
     4. A file without a target, and otherwise: the only hand-made secret, if there is any.
     """
-    named = [ref for ref in service.named_as_by_hand(name) if ref.secret_id not in own]
+    name = names[0]
+    named = [ref for ref in _named(service, names) if ref.secret_id not in own]
     if not named:
         return frozenset()
-    candidates = [ref for ref in named if not swarm.is_a_bridges(ref.secret_id)]
+    candidates = [
+        ref for ref in named if ref.secret_id in unmapped or not swarm.is_a_bridges(ref.secret_id)
+    ]
     targets = {file.target for file in files if file.target is not None}
     if targets:  # 1
         return frozenset(ref.secret_id for ref in candidates if ref.target in targets)
@@ -335,6 +348,10 @@ def _hand_made(
     if not candidates:  # 3
         return _not_owned(service, name, named[0], swarm)
     return _only_one(service, name, candidates)  # 4
+
+
+def _named(service: Service, names: Iterable[str]) -> Iterable[Reference]:
+    return dict.fromkeys(ref for name in names for ref in service.named_as_by_hand(name))
 
 
 def _renamed(

@@ -239,6 +239,7 @@ class DesiredSecret:
         stack_keys: Pairs of a stack and a key by which its files refer to the secret.
         adopt_names: Its hand-made Docker secrets besides ``name`` and ``name_vN``.
         mistake: Why no credential would have what its files ask for; empty if one may.
+        file_stack_keys, file_adopt_names: Those of its ``files``, each preceded by the file.
         rotates: The files for which the configuration says whether their age counts.
     """
 
@@ -250,9 +251,11 @@ class DesiredSecret:
     max_age: float | None = None
     waves: Waves | None = None
     precheck: Precheck | None = None
-    # Only commands read these two, so they are no part of the configuration's digest.
+    # The digests in plan files of earlier releases do not cover names and keys.
     stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     adopt_names: tuple[str, ...] = field(default=(), repr=False)
+    file_stack_keys: tuple[tuple[str, str, str], ...] = field(default=(), repr=False)
+    file_adopt_names: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     mistake: str = field(default="", repr=False)
     # It changes no plan, so it is no part of the digest either.
     rotates: tuple[tuple[str, bool], ...] = field(default=(), repr=False)
@@ -273,9 +276,20 @@ class DesiredSecret:
         return {file: name_of_file(self.name, file) for file in self.content.by_file}
 
     @property
+    def former_names(self) -> dict[str, str]:
+        """The file that replaces each of the ``adopt_names``; it is empty without ``files``."""
+        of_files = {name: file for file, name in self.file_adopt_names}
+        return dict.fromkeys(self.adopt_names, "") | of_files
+
+    @property
+    def keys_in_stacks(self) -> tuple[tuple[str, str, str], ...]:
+        """File, stack and key for all ``stack_keys``; the file is empty without ``files``."""
+        return (*(("", stack, key) for stack, key in self.stack_keys), *self.file_stack_keys)
+
+    @property
     def known_as(self) -> tuple[str, ...]:
         """What its hand-made Docker secrets may be called, with or without ``_vN``."""
-        return (*self.names.values(), *self.adopt_names)
+        return (*self.names.values(), *self.former_names)
 
     @property
     def stem(self) -> str:

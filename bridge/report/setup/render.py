@@ -196,7 +196,11 @@ def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
     """Return the secret's name by each name that a stack may have for its Docker secret."""
     mirrors = (m for each in desired.secrets for m in swarm.mirrors_of(desired.instance, each.name))
     made = {at.name: name_of_file(m.secret, file) for m in mirrors for file, at in m.files.items()}
-    adopted = {name: each.name for each in desired.secrets for name in each.adopt_names}
+    adopted = {
+        name: name_of_file(secret.name, file)
+        for secret in desired.secrets
+        for name, file in secret.former_names.items()
+    }
     return made | _own_names(desired) | adopted
 
 
@@ -213,7 +217,7 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
     Raises:
         AmbiguousKey: The stack is not known, or two secrets claim one of its keys.
     """
-    stacks = {name for secret in desired.secrets for name, _ in secret.stack_keys}
+    stacks = {name for name, _key, _secret in _stack_keys(desired)}
     if stacks:
         stacks |= {name for name, _ in _uses(desired, swarm)}
         if (stack not in stacks) if stack else len(stacks) > 1:
@@ -227,7 +231,7 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
 
 def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
     """Return the secrets whose key in a stack is unknown: the swarm does not store keys."""
-    known = {(name, secret.name) for secret in desired.secrets for name, _ in secret.stack_keys}
+    known = {(name, secret) for name, _key, secret in _stack_keys(desired)}
     return sorted(
         {
             secret
@@ -237,15 +241,21 @@ def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
     )
 
 
+def _stack_keys(desired: Desired) -> Iterator[tuple[str, str, str]]:
+    """Yield stack, key, and the name of the secret or ``<secret>_<file>``."""
+    for secret in desired.secrets:
+        for file, stack, key in secret.keys_in_stacks:
+            yield stack, key, name_of_file(secret.name, file)
+
+
 def _configured(desired: Desired, stack: str) -> dict[str, str]:
     keys: dict[str, str] = {}
-    for secret in desired.secrets:
-        for name, key in secret.stack_keys:
-            if name == stack and keys.setdefault(key, secret.name) != secret.name:
-                raise AmbiguousKey(
-                    f"{keys[key]} and {secret.name} both have the key {key} in the stack {stack}",
-                    hint="correct their `stack_keys`",
-                )
+    for name, key, secret in _stack_keys(desired):
+        if name == stack and keys.setdefault(key, secret) != secret:
+            raise AmbiguousKey(
+                f"{keys[key]} and {secret} both have the key {key} in the stack {stack}",
+                hint="correct their `stack_keys`",
+            )
     return keys
 
 

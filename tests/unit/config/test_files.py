@@ -7,6 +7,9 @@ import yaml
 
 from bridge.config import load
 from bridge.errors import ConfigError
+from bridge.report.setup.render import keys_in_configuration, keys_in_files
+from tests.support.builders import world_of
+from tests.unit.report.setup.test_render import stack_of
 
 KV = {"mount": "secret", "path": "db"}
 FILES = {"user": {"field": "user"}, "all": {"format": "json"}}
@@ -24,7 +27,18 @@ def loaded(tmp_path, db, **others):
     [
         ({"format": "json"}, "format", "move this there"),
         ({"kv": KV | {"field": "f"}}, "kv.field", "move this there"),
-        ({"adopt_names": ["x"]}, "adopt_names", "not adopted"),
+        ({"adopt_names": ["x"]}, "adopt_names", "move this there"),
+        ({"stack_keys": {"s": ["x"]}}, "stack_keys", "move this there"),
+        (
+            {"files": {name: {"field": "f", "adopt_names": ["x"]} for name in "ab"}},
+            "files.b.adopt_names",
+            "stands for `db_a`",
+        ),
+        (
+            {"files": {"a": {"field": "f", "adopt_names": ["db_key"]}}},
+            "files.a.adopt_names",
+            "stands for `db_key`",
+        ),
         ({"files": {"a": {}}}, "files.a", "exactly one of"),
         ({"files": {"a": {"field": "f", "template": "x"}}}, "files.a", "exactly one of"),
         ({"files": {"a": {"template": "{{ x"}}}, "files.a.template", "line 1"),
@@ -73,3 +87,16 @@ def test_a_file_counts_for_the_age_by_its_field_unless_rotates_is_given(tmp_path
     }
     (secret,) = loaded(tmp_path, {"kv": KV, "files": files}).desired.secrets
     assert secret.ageless_files == {"login", "host", "schema"}
+
+
+def test_former_names_and_stack_keys_lead_render_to_each_file(tmp_path):
+    files = {
+        "cert": {"field": "c", "adopt_names": ["site.crt"]},
+        "key": {"field": "k", "stack_keys": {"shop": ["tls_key"]}},
+    }
+    desired = loaded(tmp_path, {"kv": KV, "files": files}).desired
+    stack = stack_of(tls_cert="site.crt", tls_key="unknown")
+    stack.name = "shop"
+    swarm = world_of({}).swarm
+    assert keys_in_files(stack, desired, swarm) == {"tls_cert": "db_cert", "tls_key": "db_key"}
+    assert keys_in_configuration("shop", desired, swarm)["tls_key"] == "db_key"

@@ -21,6 +21,8 @@ from bridge.model.configuration.desired import (
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Reference
+from bridge.model.versions.labels import labels_of
+from bridge.model.versions.source import made_by_hand
 from bridge.operate.requests import Operator
 from bridge.report.vault_status.projection import project
 from bridge.sources.kv.source import KvPath
@@ -152,6 +154,30 @@ def test_hand_made_files_are_replaced_under_their_targets():
     shop.service = shop.swarm.deploy("api", 1, "rollback", secrets=references)
     shop.write()
     assert shop.has == {"u": "db_user_v1", "p": "db_password_v1"}
+
+
+@pytest.mark.parametrize("adopted", [False, True])
+@pytest.mark.parametrize(
+    "entries",
+    [(FileFields(),), (FileFields("site.crt", file="ca"), FileFields("site.key", file="password"))],
+)
+def test_former_names_are_replaced_also_after_a_deploy(entries, adopted):
+    shop = Shop()
+    shop.configure("ca", "password", entries=entries)
+    former = (("ca", "site.crt"), ("password", "site.key"))
+    (secret,) = shop.desired.secrets
+    shop.desired = replace(shop.desired, secrets=(replace(secret, file_adopt_names=former),))
+    shop.write()
+    references = []
+    for _file, name in former:
+        labels = labels_of("default", name, made_by_hand(secret.source, 1.0)) if adopted else {}
+        secret_id = shop.swarm.create_secret(name, Concealed(b"old"), labels)
+        references.append(Reference(secret_id=secret_id, secret_name=name, file_name=name).write())
+    for _deploy in range(2):
+        shop.swarm.remove_service(shop.service)
+        shop.service = shop.swarm.deploy("api", 1, "rollback", secrets=references)
+        shop.cycles_come_to_rest()
+        assert shop.has == {"site.crt": "db_ca_v1", "site.key": "db_password_v1"}
 
 
 def test_the_name_of_any_file_may_be_taken():
