@@ -22,6 +22,7 @@ from bridge.model.cycle.actions import (
     TendGeneration,
     action_key,
     concerns,
+    creates_secret,
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, Watch
 from bridge.model.cycle.world import World
@@ -91,6 +92,11 @@ def _backoffs(memory: Memory, outcomes: Iterable[Outcome], now: float) -> dict[s
             backoffs[key] = _backoff(outcome, backoffs.get(key), now)
         else:
             backoffs.pop(key, None)
+        if isinstance(outcome.action, CreateSecret) and outcome.result == Result.DONE:
+            # An earlier version that could not be mirrored would be reported as this one's trouble.
+            earlier = (key for key, b in backoffs.items() if b.secrets == (outcome.action.secret,))
+            for outdated in [key for key in earlier if creates_secret(key)]:
+                del backoffs[outdated]
     return backoffs
 
 

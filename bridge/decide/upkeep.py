@@ -121,14 +121,27 @@ def good_mark(
     newest = target.mirrors[0] if target.mirrors and not context.swarm.blind else None
     if newest is None or newest.good or newest.quarantined or newest.id in target.ended:
         return
-    witnesses = [rollout for rollout in rollouts if not rollout.reruns]
-    if not all(_is_done(rollout, newest) for rollout in witnesses):
+    if not all(rollout.reruns or _is_done(rollout, newest) for rollout in rollouts):
         return
-    has_run = any(has_run_on(rollout.service, newest, context.swarm) for rollout in witnesses)
-    if has_run and not untried_by(newest, target.secret, context.swarm):
+    if _is_proved(newest, rollouts) and not untried_by(newest, target.secret, context.swarm):
         why = "it is good: every service has converged and baked on it"
         put = {GOOD: timestamp(context.now)}
         yield Annotate.on(newest, reason=Reason.CONVERGED, why=why, put=put)
+
+
+def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
+    """Return whether a server has run a version; a job counts only where there is no server."""
+    servers = [rollout for rollout in rollouts if not rollout.reruns]
+    if servers:
+        return any(has_run_on(each.service, version, each.context.swarm) for each in servers)
+    return any(_job_has_proved(rollout, version) for rollout in rollouts)
+
+
+def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    if version.leased or version.id not in rollout.service.secret_ids:
+        return False
+    tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
+    return any(task.state == "complete" or (task.running and rollout.baked) for task in tasks)
 
 
 def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:

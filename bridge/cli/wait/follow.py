@@ -62,7 +62,7 @@ def follow(
 
 def _is_final(verdict: Verdict, lasted: float, time_left: float) -> bool:
     if verdict.ends_in is not None and verdict.ends_in < time_left:
-        return False  # a window opens in time
+        return False  # such as a window that opens in time
     return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]
 
 

@@ -100,11 +100,12 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
 
 def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a service that has finished its update to a version had a task on it."""
+    if version.has_baked(service.id):
+        return True
+    if service.exits:
+        tasks = swarm.tasks_by_service.get(service.id, ())
+        ran = (task for task in tasks if task.running or task.state == "complete")
+        return any(version.id in task.secret_ids for task in ran)
     if version.is_untried_by(service.id):
         return False
-    if version.rolled(service.id):
-        return True
-    if not service.reruns:
-        return service.desired_tasks > 0
-    tasks = swarm.tasks_by_service.get(service.id, ())
-    return any(version.id in task.secret_ids and task.state == "complete" for task in tasks)
+    return version.rolled(service.id) or service.desired_tasks > 0

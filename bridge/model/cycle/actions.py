@@ -425,6 +425,11 @@ def action_key(action: Action) -> str:
             return f"state {action.secret} {action.reason}"
 
 
+def creates_secret(key: str) -> bool:
+    """Return whether a key is that of a ``CreateSecret``."""
+    return key.startswith("create ")
+
+
 def rolled_service(key: str) -> str:
     """Return the id of the service whose roll has this key; empty where it is another action's."""
     verb, _, rest = key.partition(" ")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.versions.use import needed_values, same_content
+from bridge.decide.versions.use import has_run_on, needed_values, same_content
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
@@ -63,8 +63,9 @@ def _tasks_have(service: Service, mirror: SecretVersion, swarm: SwarmView) -> bo
     tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if t.live and not t.ghost]
     if any(mirror.id not in task.secret_ids for task in tasks):
         return False  # such as a task with the hand-made secret from before the bridge
-    needed = 0 if service.reruns else service.desired_tasks
-    return not needed or (bool(mirror.good) and sum(task.running for task in tasks) >= needed)
+    if service.reruns:
+        return bool(mirror.good) or has_run_on(service, mirror, swarm)
+    return bool(mirror.good) and sum(task.running for task in tasks) >= service.desired_tasks
 
 
 def former_value(

@@ -53,7 +53,7 @@ class SecretStatus:
         kind: What it is made from, as in ``status --json``.
         since: The first of the versions up to the current one that all have the same content.
         before_since: What became of the value that ``since`` replaced.
-        window_opens: When the rollout goes on, if only ``rollout.windows`` holds it; RFC 3339.
+        resumes: When a held rollout goes on by itself, as when a window opens; RFC 3339.
     """
 
     source: str
@@ -75,7 +75,7 @@ class SecretStatus:
     kind: str = ""
     since: Version | None = None
     before_since: Former = "unchanged"
-    window_opens: str | None = None
+    resumes: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,6 +44,7 @@ MAX_ANNOTATION = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
+_BLOCKED = {Reason.CANNOT_START, Reason.IMAGE_MISSING, Reason.CANNOT_BE_SCHEDULED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 _NEXT_POLL = re.compile(r"; next \w+ at \S+$")
 
@@ -198,7 +199,7 @@ class _Secret:
             kind=condition.kind,
             since=_since(current),
             before_since=value_before_since(reached, self.mirrors, swarm),
-            window_opens=self._window_opens(),
+            resumes=self._resumes(current),
         )
         reason = self.cause or self._trouble() or condition.reason
         in_use = [m.identity.version for m in reversed(self.mirrors) if m.id in swarm.live_ids]
@@ -230,11 +231,14 @@ class _Secret:
             waits_for += obstacles.of_former(reached, former, swarm)
         return waits_for
 
-    def _window_opens(self) -> str | None:
-        if any(hold.reason != Reason.WINDOW_CLOSED for hold in self.holds):
+    def _resumes(self, current: SecretVersion | None) -> str | None:
+        passing = {Reason.WINDOW_CLOSED}
+        if current and not current.blocked:
+            passing |= _BLOCKED  # the backoff of an earlier version, which this one may cure
+        times = [hold.until for hold in self.holds if hold.until and hold.reason in passing]
+        if not times or len(times) < len(self.holds):
             return None
-        opening = min((hold.until for hold in self.holds if hold.until), default=None)
-        return None if opening is None else timestamp(opening)
+        return timestamp(min(times))
 
     def _message(self) -> str:
         """Return the message without lease ids and accessors, which Vault's errors may quote."""

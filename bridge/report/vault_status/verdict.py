@@ -14,6 +14,7 @@ from bridge import encode
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
+from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import largest_unit, moment
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
@@ -206,12 +207,8 @@ def _secrets(goal: Goal, instance: Instance, beat: Heartbeat) -> dict[str, Verdi
             verdicts[name] = _outdated(beat, SECRETS + name)
             continue
         verdict = _secret(goal, status, changed=changed)
-        if (
-            status.window_opens
-            and verdict.result == Result.HELD
-            and not _is_superseded(goal, status)
-        ):
-            verdict = replace(verdict, ends_in=moment(status.window_opens) - instance.now)
+        if status.resumes and verdict.result == Result.HELD and not _is_superseded(goal, status):
+            verdict = replace(verdict, ends_in=moment(status.resumes) - instance.now)
         verdicts[name] = verdict
     return verdicts
 
@@ -315,5 +312,6 @@ def _incomplete(goal: Goal, status: SecretStatus) -> Verdict:
 
 def _told(result: Result, status: SecretStatus) -> Verdict:
     of_another_version = status.reason == Reason.ROLL_FAILED and result != Result.FAILED
-    detail = f" ({status.message})" if status.message and not of_another_version else ""
+    message = mask_stored_text(status.message)  # an older bridge may have written it
+    detail = f" ({message})" if message and not of_another_version else ""
     return Verdict(result, status.summary + detail, status.to_do)
