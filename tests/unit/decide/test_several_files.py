@@ -318,3 +318,85 @@ def test_another_path_with_the_same_value_and_back_comes_to_rest():
     for shop.desired in (replace(first, secrets=(moved,)), first):
         shop.cycles_come_to_rest()
     assert (shop.has, shop.holds) == ({"db": "db_v1"}, {})
+
+
+# --- use is judged for each file (I16) ------------------------------------------------------------
+
+
+def two_services(*files):
+    """``api`` takes the password, and ``web`` the user name."""
+    shop = Shop(*files, skips=True)
+    shop.web = shop.swarm.deploy("web", 1, "rollback")
+    takes = {"api": "password", "web": "user"}
+    services = tuple(Mapping(name, (FileFields("f", file=file),)) for name, file in takes.items())
+    secret = replace(shop.desired.secrets[0], services=services)
+    shop.desired = replace(shop.desired, secrets=(secret,))
+    shop.write()
+    return shop
+
+
+def names(shop):
+    return {secret.name for secret in shop.look().secrets}
+
+
+@pytest.mark.parametrize("gone", [False, True], ids=["scaled to 0", "removed"])
+def test_a_skipped_service_proves_no_file_that_it_does_not_have(gone):
+    shop = two_services("user", "password")
+    if gone:
+        shop.swarm.remove_service(shop.service)
+    else:
+        shop.swarm.edit(shop.service, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
+    shop.write(password="p2")
+    assert not shop.look().mirrors_of("default", "db")[0].good
+    assert (shop.plan.conditions[0].unused, shop.former_value) == ((), "in use")
+
+
+@pytest.mark.parametrize("files", [("user", "password"), ("password", "user")])
+def test_a_destroyed_password_goes_although_a_service_keeps_the_user_name(files):
+    shop = two_services(*files)
+    tasks = [task["ID"] for task in shop.swarm.tasks([shop.web])]
+    shop.write(password="p2")
+    assert (shop.plan.conditions[0].unused, shop.former_value) == ((1,), "unused")
+    shop.vault.destroy("db", 1)
+    shop.seconds_pass(10)
+    assert "db_password_v1" in names(shop)  # I1: the previous spec of api has it
+    for password in ("p3", "p4", "p5"):
+        shop.write(password=password)
+        assert names(shop) & {"db_password_v1", "db_user_v1"} == {"db_user_v1"}
+    assert [task["ID"] for task in shop.swarm.tasks([shop.web])] == tasks
+
+    shop.write(user="u2")
+    assert "db_user_v1" in names(shop)  # I1 again
+    shop.write(user="u3")
+    shop.write(user="u4")
+    assert "db_user_v1" not in names(shop)
+
+
+def test_a_kept_file_is_in_use_again_once_the_newest_version_replaces_it():
+    shop = two_services("user", "password")
+    shop.write(password="p2")
+    Operator(shop.swarm, shop.desired, clock=shop.clock).pause("db", "")
+    shop.write(user="u2")
+    assert shop.plan.conditions[0].unused == ()
+
+
+@pytest.mark.parametrize(
+    ("unseen", "last", "since"),
+    [
+        ((), "p1", (1, False)),
+        ((), "p2", (2, True)),
+        (("p2",), "p2", (2, True)),
+        (("p2", "p3"), "p3", (3, True)),
+        (("p1",), "p1", (1, False)),
+        (("p2",), "p1", (3, False)),
+    ],
+)
+def test_a_version_knows_the_rotation_that_brought_its_content(unseen, last, since):
+    shop = Shop()
+    shop.write()
+    for password in unseen:
+        shop.vault.write("db", password)
+    for _ in range(4):  # it is handed on after that version is pruned
+        shop.write(password=last)
+        found = shop.look().mirrors_of("default", "db")[0].since
+        assert (found.version, found.rotated) == since

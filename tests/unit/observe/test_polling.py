@@ -13,13 +13,13 @@ from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Unit
 from bridge.observe.vault.pace import HALF_LIFE, Load, Throttle, pace_of
 from bridge.observe.vault.schedule import VaultSchedule
-from bridge.observe.vault.trigger import Writes, named
+from bridge.observe.vault.trigger import Questions, Writes, named
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
-from tests.support.builders import created, desired_of, wanted
+from tests.support.builders import ROLE, created, desired_of, leased, wanted
 
 
 def _settings(interval=None):
@@ -189,3 +189,31 @@ def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
     writes = Writes("", frozenset([str(polled.paths[-1])]), everything=False)
     polled.watcher._fire(writes)  # noqa: SLF001
     assert polled.run(1)[0] == polled.paths[-1]
+
+
+def test_a_trigger_is_answered_only_once_its_paths_were_read_after_it():
+    polled = _Polled(3, interval=300.0)
+    polled.now += 1
+    writes = Writes(created(5), frozenset(map(str, polled.paths[:2])), everything=False)
+    polled.watcher._fire(writes)  # noqa: SLF001
+    assert polled.watcher.view().triggered == ""
+    polled.run(1)
+    assert polled.watcher.view().triggered == created(5)
+    assert polled.watcher.take_triggered() == set(polled.paths[:2])
+
+
+def test_the_path_of_rotate_on_stands_for_its_role():
+    asks, other = KvPath("", "kv", "rotate"), KvPath("", "kv", "other")
+    questions = Questions(desired_of(secrets=[leased(rotate_on=asks)]))
+    assert questions.with_rotated([asks]) == [asks, ROLE]
+    assert questions.with_rotated([other]) == [other]
+
+
+def test_no_question_is_lost_while_many_are_open():
+    questions, paths = Questions(desired_of()), [KvPath("", "kv", str(n)) for n in range(20)]
+    for number, path in enumerate(paths):
+        questions.add(created(number), [path], number)
+    questions.settle(lambda path, _: path != paths[12])
+    assert questions.answered in map(created, range(12))
+    questions.settle(lambda _path, _: True)
+    assert questions.answered == created(19)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import pytest
 
@@ -12,11 +13,17 @@ from bridge.cli.wait.follow import exit_code, follow
 from bridge.config import load
 from bridge.errors import ConfigError, LoginRefused, VaultUnreachable
 from bridge.model.configuration.desired import Content, Format, Grant, Tree
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.leased import Gone
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.requests import Pause
+from bridge.model.stored.since import Since
+from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import PathList, Unreadable
-from bridge.model.versions.labels import GOOD, SAME, UNUSED
-from bridge.report.vault_status.documents import Heartbeat, Version
+from bridge.model.versions.labels import GOOD, ROLL, SAME, SINCE, UNUSED
+from bridge.report.vault_status.documents import Heartbeat, Index, Version
 from bridge.report.vault_status.projection import project
 from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -24,12 +31,17 @@ from tests.support.builders import (
     BORN,
     NOW,
     PATH,
+    actions_of,
     created,
     desired_of,
     document,
     foreign,
+    generation_secret,
+    leased,
+    leased_world,
     plan_of,
     secret_of,
+    seen,
     service_of,
     task_of,
     wanted,
@@ -275,3 +287,107 @@ def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
     secrets = [foreign("db_v1"), secret_of(2, labels=BAKED)]
     world = world_of(document(2), secrets, [API], old_task("db_v1", lost=True))
     assert results(world) == ("done", "rolling")
+
+
+# --- I16: exit 0 rests on positive evidence, and an ordinary rotation gets it ---------------------
+
+
+def status_of(world, desired=DESIRED):
+    return project(desired, world, plan_of(desired, world)).documents["secrets/db"]
+
+
+def verdict_of(status, wanted, current, **goal):
+    index = Index({str(PATH): ("db",)}, (), {})
+    instance = Instance(
+        folder="f",
+        heartbeat=BEAT,
+        age=0.0,
+        answered=True,
+        index=index,
+        secrets={"db": status},
+        now=NOW,
+    )
+    return judge(Goal(str(PATH), wanted, current, True, **goal), instance)["db"]
+
+
+def test_one_crash_takes_unused_away_in_the_cycle_that_sees_it():
+    crashed = task_of(API, "db_v2", number=2, state="failed", desired_state="shutdown", seen=NOW)
+    world = swarm(RETIRED, BAKED, tasks=[NEW, crashed])
+    assert results(world) == ("done", "rolling")
+    assert status_of(world).unused == ()
+    assert "a task of api has failed" in status_of(world).summary
+
+
+def test_services_without_replicas_confirm_nothing():
+    deferred = RollRecord(before=(), index=1, at=BORN, done=BORN, untried=True).write()
+    secrets = [secret_of(1, labels=BAKED), secret_of(2, labels={ROLL + API.id: deferred})]
+    world = world_of(document(2), secrets, [replace(API, desired_tasks=0)])
+    assert results(world) == ("held", "held")
+    assert "scale api up" in status_of(world).to_do
+
+
+@pytest.mark.parametrize(("state", "good"), [("complete", True), ("failed", False)])
+def test_a_job_proves_a_version_that_only_jobs_use(state, good):
+    job = replace(API, runs_once=True)
+    secrets = [secret_of(1, labels=BAKED), secret_of(2)]
+    world = world_of(document(2), secrets, [job], [task_of(job, "db_v2", state=state)])
+    notes = actions_of(plan_of(DESIRED, world), Annotate)
+    assert any(GOOD in note.put for note in notes) == good
+
+
+def test_the_node_that_may_still_use_the_former_value_is_named():
+    world = swarm(BAKED, BAKED, tasks=old_task("db_v1", lost=True, node="x7"))
+    status = status_of(replace(world, swarm=replace(world.swarm, node_names={"x7": "worker-2"})))
+    assert "worker-2" in status.summary
+    assert "`docker node rm --force x7`" in status.to_do
+
+
+@pytest.mark.parametrize(
+    ("answer", "complete"), [(seen(), True), (seen(Gone()), False)], ids=["alive", "not found once"]
+)
+def test_a_lease_that_vault_does_not_confirm_is_not_complete(answer, complete):
+    desired = desired_of(secrets=[leased("api")])
+    world = leased_world([generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": answer})
+    assert bool(status_of(world, desired).complete) == complete
+
+
+@pytest.mark.parametrize(
+    ("rotated", "minutes", "expected"),
+    [
+        (True, 5, ["held", "done", "done"]),
+        (True, 61, ["held", "done", "held"]),
+        (False, 5, ["held", "held", "held"]),
+    ],
+    ids=["a patch", "a rotation that missed its field", "no rotation"],
+)
+def test_a_version_with_the_same_content_shortly_after_a_rotation(rotated, minutes, expected):
+    since = {SINCE: Since(2, created(2), rotated).write()}
+    status = status_of(swarm(RETIRED, BAKED, BAKED | since | {SAME: "id-db_v2"}, on=3))
+    third = Version(3, timestamp(moment(created(2)) + 60 * minutes))
+    status = replace(status, seen=third, complete=third)
+    versions = [Version(1, created(1)), Version(2, created(2)), third]
+    assert [verdict_of(status, each, third).result for each in versions] == expected
+
+
+@pytest.mark.parametrize(("elsewhere", "result"), [(False, "held"), (True, "done")])
+def test_a_field_may_stay_if_another_instance_has_a_changed_one(elsewhere, result):
+    status, second = status_of(swarm(BAKED, BAKED | {SAME: "id-db_v1"})), Version(2, created(2))
+    assert verdict_of(status, second, second, changed_elsewhere=elsewhere).result == result
+
+
+@pytest.mark.parametrize(("timeout", "waits"), [(7200, True), (600, False)])
+@pytest.mark.parametrize("paused", [False, True])
+def test_a_window_that_opens_before_the_timeout_is_waited_for(timeout, waits, paused):
+    hour = (datetime.fromtimestamp(NOW, UTC).hour + 1) % 24
+    rollout = replace(DESIRED.rollout, windows=(Window.read(f"{hour:02}:00-{hour:02}:30"),))
+    world, second = swarm(BAKED, {}, on=1), Version(2, created(2))
+    if paused:
+        world = replace(world, swarm=replace(world.swarm, pauses={"db": Pause(BORN)}))
+    held = verdict_of(status_of(world, replace(DESIRED, rollout=rollout)), second, second)
+    slept = []
+
+    def poll():
+        return {("", ""): held if len(slept) < 100 else Verdict(Result.DONE, "")}
+
+    verdicts = follow(poll, timeout, lambda _: None, lambda: sum(slept), slept.append)
+    assert exit_code(verdicts) == (0 if waits and not paused else 3)

@@ -10,10 +10,11 @@ import pytest
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.swarm.service import LATELY
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import MOST_SECRETS, WHOLE
+from bridge.observe.swarm.cache import MOST_SECRETS, RECENT, WHOLE
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.runtime.clock import Clock as TwoClocks
@@ -330,3 +331,21 @@ def test_a_bridge_that_stands_by_keeps_nothing_of_what_it_hears(scene: _Scene) -
     assert len(outdated.secrets) <= MOST_SECRETS
     scene.look()
     assert scene.swarm.asked == EVERYTHING
+
+
+@pytest.mark.parametrize(("age", "expected"), [(0, ONE_SERVICE), (LATELY, [])])
+def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_seconds(
+    scene: _Scene, age: float, expected: list[str]
+) -> None:
+    """I16: it may crash on the new value after its bake, and no event says so."""
+    assert scene.watch.cache.due == float("inf")  # a first version replaces nothing
+    second = scene.mirror(2, labels={GOOD: scene.clock.text})
+    scene.swarm.deploy("worker", 1, "pause", secrets=[reference(second, 2)])
+    scene.clock.now += age
+    scene.tell()
+    scene.watch.look_at_all()
+    scene.look()
+    assert scene.swarm.asked == []
+    scene.clock.now += RECENT
+    scene.look()
+    assert scene.swarm.asked == expected
