@@ -217,7 +217,8 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
     """Roll services back to version N, and keep them there.
 
     They stay there until Vault has a version newer than those set aside, or until `resume`. Without
-    `--to`, each further `rollback` goes back one version more. Needs only the swarm.
+    `--to`, each further `rollback` goes back one version more. It warns of a version that was
+    declared unused, and takes a destroyed one only with `--to`. Needs only the swarm.
     """
     return operator.rollback(name, to, reason)
 
