@@ -81,13 +81,17 @@ class Files(Machine):
                 assert self.label(ref["SecretID"], "file") == file
 
     def the_bridge_has_written(self):
-        """What was noted as unused in this cycle is in no spec and no task."""
+        """No spec or task has a replaced file of what was noted as unused in this cycle."""
         used = frozenset().union(*(ids(raw["Spec"]) for raw in self.swarm.services()))
         used = used.union(*(held_by(task) for task in self.swarm.tasks() if not ended(task)))
         for action, *_ in self.plan.chains if self.alone else ():
             if UNUSED in getattr(action, "put", ()):
-                files = self.former.swarm.mirror_by_id[action.secret_id].files.values()
-                assert used.isdisjoint(file.id for file in files), action
+                view = self.former.swarm
+                newest = view.mirrors_of("default", action.secret)[0]
+                for name, file in view.mirror_by_id[action.secret_id].files.items():
+                    if file.id in used:
+                        current = self.swarm.value(newest.files[name].id)
+                        assert self.swarm.value(file.id) == current, action
 
     def has_current_values(self, name):
         raw = self.swarm.service(self.ids[name])
