@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, assert_never
 
+from bridge.apply.aliases import IssuedValues, Switcher
 from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
 from bridge.apply.dating import date_content
 from bridge.apply.lease_manager import LeaseManager
@@ -39,6 +40,7 @@ from bridge.model.cycle.actions import (
     NoteState,
     RemoveSecret,
     RollService,
+    SwitchAlias,
     TendGeneration,
     WakeUpdater,
 )
@@ -107,6 +109,8 @@ class Applier:
         self._together: dict[str, tuple[Annotate, ...]] = {}
         self._written: set[int] = set()
         self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
+        self.values = IssuedValues()
+        self._switcher = Switcher(vault, swarm, values=self.values, whole=whole)
         self._custodian = LeaseManager(
             vault,
             swarm,
@@ -115,6 +119,7 @@ class Applier:
             fence=fence,
             whole=whole,
             writes=self._writes,
+            values=self.values,
         )
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
@@ -181,8 +186,9 @@ class Applier:
             return Outcome(action, Result.FAILED, message)
 
     def _do(self, action: Action) -> Outcome:
-        if not isinstance(action, RemoveSecret):
-            self._remover.end_batch()
+        if isinstance(action, RemoveSecret):
+            return self._remover.remove(action)
+        self._remover.end_batch()
         match action:
             case CreateSecret():
                 return self._create(action)
@@ -196,8 +202,8 @@ class Applier:
                 return self._write_service(action, partial(swapped, swaps=action.swaps))
             case WakeUpdater():
                 return self._wake(action)
-            case RemoveSecret():
-                return self._remover.remove(action)
+            case SwitchAlias():
+                return self._switcher.switch(action)
             case NoteState():
                 return self._note(action)
             case _:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
+from bridge.apply.aliases import IssuedValues
 from bridge.apply.contents import store
 from bridge.errors import (
     AnswerLost,
@@ -102,7 +103,9 @@ class LeaseManager:
         fence: Callable[[], bool],
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
         writes: BackgroundWrites | None = None,
+        values: IssuedValues | None = None,
     ) -> None:
+        self._values = values or IssuedValues()
         self._writes = writes or BackgroundWrites(vault)
         self._swarm = swarm
         self._instance = instance
@@ -200,6 +203,9 @@ class LeaseManager:
             raise VaultRefused(error.reason, error.message) from None
         if refusal := _failed_before_use(action, made):
             labels[aside_label()] = Quarantine(By.FAILURE, made.created, refusal).write()
+        if action.aliased and action.source.is_issued_once:
+            # Before the creation, whose answer may be lost.
+            self._values.keep(action.docker_name, data)
         try:
             store(self._swarm, action, data, labels)
         except NameTaken:

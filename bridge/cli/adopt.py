@@ -153,6 +153,8 @@ def _show(found: Mapping[str, tuple[Compared, ...]]) -> None:
 
 def _words(name: str, each: Compared) -> str:
     """Return what a Docker secret becomes, and which services have it."""
+    if each.only_alias:
+        return "becomes the alias: its value is lost once services run on a version of the bridge"
     if each.equal:
         words = f"version {each.equal.version} in Vault" + (
             ", the current one" if each.current else ""

@@ -35,6 +35,8 @@ class Defaults(Model):
     has it."""
     lease: Lease | None = None
     """`lease` of all secrets from `database` and `static`."""
+    alias: bool = False
+    """`alias` of all secrets and trees."""
 
 
 def fill_in(data: dict[str, Any]) -> None:

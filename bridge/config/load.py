@@ -70,6 +70,7 @@ from bridge.model.configuration.settings import (
     name_in_vault,
 )
 from bridge.model.configuration.window import Window
+from bridge.model.versions.names import name_of_file
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
 
@@ -299,6 +300,7 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         max_age=_max_age(secret, document),
         waves=_waves(secret.rollout) if secret.rollout else None,
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
+        aliases=tuple(_aliases(name, secret, document)),
         stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
         adopt_names=tuple(secret.adopt_names),
         file_stack_keys=tuple(_file_stack_keys(secret)),
@@ -306,6 +308,19 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
         mistake=lacking_field(kind, section, content),
         rotates=_rotates(secret),
     )
+
+
+def _aliases(name: str, secret: Secret, document: schema.Document) -> Iterator[tuple[str, str]]:
+    whole = _has_alias(document) if secret.alias is None else secret.alias
+    own = {key: file.alias for key, file in secret.files.items()} if secret.files else {"": None}
+    for file, alias in own.items():
+        wanted = whole if alias is None else alias
+        if wanted:
+            yield file, name_of_file(name, file) if wanted is True else wanted
+
+
+def _has_alias(document: schema.Document) -> bool:
+    return document.defaults is not None and document.defaults.alias
 
 
 def _file_stack_keys(secret: Secret) -> Iterator[tuple[str, str, str]]:
@@ -337,6 +352,7 @@ def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
         exclude=(*tree.exclude, *own),
         mirror_all=tree.mirror == "always",
         max_age=_max_age(tree, document),
+        alias=_has_alias(document) if tree.alias is None else tree.alias,
     )
 
 

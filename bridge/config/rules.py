@@ -350,6 +350,24 @@ def _former_names(data: Mapping[str, Any]) -> Mistakes:
                 yield (*key, "adopt_names"), message
 
 
+def _aliases(data: Mapping[str, Any]) -> Mistakes:
+    """Yield the names of aliases that cannot stand for one file of one secret."""
+    owners: dict[str, str] = {}
+    sections: list[tuple[Key, str, object]] = []
+    for name, secret in mapping(data.get("secrets")).items():
+        at, files = ("secrets", name), files_in(secret)
+        if files and isinstance(mapping(secret).get("alias"), str):
+            yield (*at, "alias"), "each of the `files` has its own name: move this there"
+        for file, section in (files or {"": secret}).items():
+            stem = name_of_file(str(name), str(file))
+            owners[stem.lower()] = stem
+            sections.append(((*at, "files", file) if files else at, stem, section))
+    for key, stem, section in sections:
+        alias = mapping(section).get("alias")
+        if isinstance(alias, str) and owners.setdefault(alias.lower(), stem) != stem:
+            yield (*key, "alias"), f"`{alias}` stands for `{owners[alias.lower()]}`: choose another"
+
+
 def _adopt_names(section: object) -> list[str]:
     names = mapping(section).get("adopt_names")
     return [str(name) for name in names] if isinstance(names, list) else []
@@ -389,6 +407,7 @@ _RULES = (
     _origins,
     _kinds,
     mistakes_in_files,
+    _aliases,
     _former_names,
     _trees,
     _lease_rules,

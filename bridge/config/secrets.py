@@ -30,7 +30,7 @@ from bridge.keys.values import (
 )
 from bridge.model.configuration.desired import PATH
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
-from bridge.model.versions.names import is_valid_name
+from bridge.model.versions.names import is_valid_alias, is_valid_name
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
 from bridge.sources.validation import Mistakes, mapping
@@ -191,6 +191,18 @@ Services = Annotated[
 """The files of one service: mostly one, which is then no list."""
 
 
+def _alias(value: object) -> object:
+    if isinstance(value, bool) or (isinstance(value, str) and is_valid_alias(value)):
+        return value
+    raise ValueError(
+        "true, false or the name of a Docker secret is needed: up to 64 letters, digits, `-`, `_`"
+        " and `.`, which does not end like a version (`_v7`)"
+    )
+
+
+Alias = Annotated[bool | str, BeforeValidator(_alias, json_schema_input_type=bool | str)]
+
+
 class File(Model):
     """One of several files of a secret: a `field`, a `template`, or all fields in a `format`."""
 
@@ -212,6 +224,8 @@ class File(Model):
     """As for a secret."""
     adopt_names: list[Text] = []
     """The hand-made Docker secrets that this file replaces, as in `[site.crt]`."""
+    alias: Alias | None = None
+    """As for a secret; `true` is the name `NAME_FILE`. Absent: as the secret's own `alias` says."""
 
 
 class Secret(Model):
@@ -248,6 +262,10 @@ class Secret(Model):
     it: a version that repeats a value does not restart the age. With `json` or `dotenv`, a change
     of any field does. The bridge reports older content as overdue for rotation, and neither rolls
     nor holds anything for it. `never`: no limit. Absent: the `max_age` of the top."""
+    alias: Alias | None = None
+    """`true` keeps a Docker secret `NAME` on the newest proven version, so that a stack file can
+    name it for good; a text gives it another name, as in `tls-key`. With `files`, each file gets
+    one. Absent: the `alias` of `defaults`, else none."""
     stack_keys: dict[Text, list[Text]] = {}
     """For `render`: the keys that stacks have for it below their `secrets`, where these are not its
     name, as in `{blog: [token]}`. `config convert` writes this."""
@@ -355,3 +373,6 @@ class Tree(Model):
     """Most paths that it may have. Where there are more, nothing new is mirrored."""
     max_age: MaxAge | None = None
     """As for one secret."""
+    alias: bool | None = None
+    """As for one secret; each has its own name. For a stack's first deploy the alias must exist
+    already, so set `mirror: always`."""

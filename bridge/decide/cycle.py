@@ -18,6 +18,7 @@ from bridge.decide.decision import Decision, total
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.step import move_services
 from bridge.decide.summary import summarise
+from bridge.decide.switch import switch_aliases
 from bridge.decide.upkeep import keep_up
 from bridge.decide.versions.choose import choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
@@ -49,11 +50,12 @@ def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -
     services = move_services(versions.targets, wishes.names, known)
     credentials = spare(credentials, services.decision)
 
-    # 5. Which marks are due, and what can nothing need any more?
+    # 5. Which marks are due, which aliases are switched, and what can nothing need any more?
+    aliases = switch_aliases(versions.targets, services, known)
     upkeep = keep_up(versions, services, known)
 
     # 6. In sum: the plan, and how each secret is doing.
     steps = (credentials.decision, wishes.decision, versions.decision, services.decision, upkeep)
-    decided = total((*steps, Decision(holds=known.unmet)))
+    decided = total((aliases, *steps, Decision(holds=known.unmet)))
     decided += expiry_alarms(generations, decided, known)
-    return summarise(decided, versions, services, credentials, known)
+    return summarise(decided, versions, services, credentials, known, aliases=aliases)

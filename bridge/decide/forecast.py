@@ -22,6 +22,7 @@ from bridge.model.cycle.actions import (
     NoteState,
     RemoveSecret,
     RollService,
+    SwitchAlias,
     Tend,
     TendGeneration,
 )
@@ -224,9 +225,7 @@ def _changes(
         stuck: What is not rolled, though the next decision has it.
     """
     first = [action for chain in plan.chains for action in chain]
-    for action in first:
-        if isinstance(action, CreateSecret | MintGeneration):
-            yield _creation(action)
+    yield from _creations(first)
     begun, later = _rolls(first), _rolls(action for chain in then.chains for action in chain)
     asked = {(c.name, s.name): s.asked_by for c in then.conditions for s in c.services}
     for service_id in begun | later:
@@ -329,6 +328,26 @@ def _roll(
         ),
         now=now,
         back=action.reason == Reason.GOING_BACK,
+    )
+
+
+def _creations(actions: Iterable[Action]) -> Iterator[Change]:
+    for action in actions:
+        if isinstance(action, CreateSecret | MintGeneration):
+            yield _creation(action)
+        elif isinstance(action, SwitchAlias):
+            yield _switch(action)
+
+
+def _switch(action: SwitchAlias) -> Change:
+    return Change(
+        kind=ChangeKind.CREATE,
+        summary=f"alias of {action.version.docker_name}",
+        reason=action.reason,
+        why=action.why,
+        secrets=(action.secret,),
+        docker_secret=action.docker_name,
+        version=action.version.identity.version,
     )
 
 

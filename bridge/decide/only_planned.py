@@ -22,6 +22,7 @@ from bridge.model.cycle.actions import (
     MintGeneration,
     RemoveSecret,
     RollService,
+    SwitchAlias,
     TendGeneration,
     WakeUpdater,
     concerns,
@@ -70,13 +71,19 @@ def only_planned(plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collec
     holds = tuple(hold for chain in cut for hold in _holds(chain))
     held = {(hold.secret, hold.service) for hold in holds}
     conditions = tuple(_with_holds(condition, held) for condition in plan.conditions)
+    # A switch that is cut does not come by itself.
+    others = (hold for hold in plan.holds if not _is_cut_switch(hold, held))
     return replace(
         plan,
         chains=tuple(kept),
-        holds=(*plan.holds, *holds),
+        holds=(*others, *holds),
         conditions=conditions,
         rolling=any(s.state == State.ROLLING for c in conditions for s in c.services),
     )
+
+
+def _is_cut_switch(hold: Hold, held: Collection[tuple[str, str]]) -> bool:
+    return hold.reason == Reason.ALIAS_SWITCHING and (hold.secret, hold.service) in held
 
 
 def _is_allowed(
@@ -96,6 +103,8 @@ def _is_allowed(
             return _may_roll(action, swarm, reviewed, begun)
         case WakeUpdater():
             return action.service_id in reviewed.rolls
+        case SwitchAlias():
+            return _may_switch(action, reviewed)
         case RemoveSecret():
             planned = reviewed.by_name.get((ChangeKind.REMOVE, action.docker_name))
             return planned is not None and planned.id == action.secret_id
@@ -103,6 +112,14 @@ def _is_allowed(
             return (ChangeKind.END, action.docker_name) in reviewed.by_name
         case _:
             return True
+
+
+def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
+    """Allow a switch that was reviewed, or that follows from a reviewed version or rollout."""
+    name = action.version.docker_name
+    if any((ChangeKind.CREATE, each) in reviewed.by_name for each in (action.docker_name, name)):
+        return True
+    return any(to == name for roll in reviewed.rolls.values() for *_, to in roll.moves)
 
 
 def _may_roll(
@@ -122,7 +139,7 @@ def _may_roll(
 def _holds(chain: Chain) -> Iterator[Hold]:
     """Yield that a chain is not carried out; what is only due by time is left without a word."""
     for action in chain:
-        if isinstance(action, CreateSecret | MintGeneration | RollService):
+        if isinstance(action, CreateSecret | MintGeneration | RollService | SwitchAlias):
             names, service = concerns(action)
             for name in names:
                 yield Hold(

@@ -11,6 +11,7 @@ from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.admission import FORGOTTEN_AFTER
 from bridge.decide.services.progress import on_trial, progress_of, watched
+from bridge.decide.services.trials import trials_of
 from bridge.decide.versions.choose import second_look_of
 from bridge.decide.versions.target import Target, find_target
 from bridge.model.backoff import backoff_delay
@@ -70,6 +71,7 @@ def remember(
         lease_ends=lease_ends(known),
         dates=memory.all_since(events, now),
         met=_met(known),
+        trials=trials_of(known),
     )
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context, backoffs_of
 from bridge.decide.credentials.generations import Credentials
-from bridge.decide.decision import Decision
+from bridge.decide.decision import NOTHING, Decision
 from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
 from bridge.decide.rollout.records import changed_at
 from bridge.decide.rollout.service import ServiceRollout
@@ -41,6 +41,8 @@ def summarise(
     services: Services,
     credentials: Credentials,
     known: Context,
+    *,
+    aliases: Decision = NOTHING,
 ) -> Plan:
     """Return the plan: what every step concluded, and how each secret is doing."""
     wanted = decision.chains
@@ -50,7 +52,7 @@ def summarise(
     conditions, holds = _conditions(
         decision.holds, versions, services, credentials, known, notices=changes | overdue
     )
-    conditions = tuple(_with_age(condition, ages) for condition in conditions)
+    conditions = tuple(_with_age(each, ages) for each in _with_aliases(conditions, aliases))
     names = frozenset(secret.name for secret in known.desired.secrets)
     moving = services.moving or _is_waited_for(wanted, conditions, known)
     wake = (*decision.wake, *(backoff.until for backoff in known.memory.backoffs.values()))
@@ -74,6 +76,23 @@ def summarise(
 
 def _unconfirmed(targets: Iterable[Target]) -> frozenset[str]:
     return frozenset(id_ for target in targets for id_ in (*target.ended, *target.unproven))
+
+
+def _with_aliases(conditions: Iterable[Condition], aliases: Decision) -> Iterator[Condition]:
+    """Let no secret be ``Synced`` while its alias is behind."""
+    holds = {hold.secret: hold for hold in reversed(aliases.holds)}
+    warnings = {notice.secret: notice for notice in aliases.notices}
+    for condition in conditions:
+        hold, warning = holds.get(condition.name), warnings.get(condition.name)
+        if condition.state != State.SYNCED:
+            yield condition
+        elif hold:
+            state = State.ROLLING if hold.waits else State.HELD
+            yield replace(condition, state=state, reason=hold.reason, message=hold.message)
+        elif warning:
+            yield replace(condition, reason=warning.reason, message=warning.message)
+        else:
+            yield condition
 
 
 def _is_waited_for(

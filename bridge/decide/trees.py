@@ -133,7 +133,7 @@ class _Ground:
 
     def in_use(self) -> Iterator[str]:
         """Yield the names of which a service refers to a version."""
-        for secret_id in self.swarm.services_by_secret:
+        for secret_id in (*self.swarm.services_by_secret, *self.swarm.aliased_ids):
             mirror = self.swarm.mirror_by_id.get(secret_id)
             ours = mirror is not None and mirror.instance == self.configured.instance
             if mirror and ours and mirror.secret.lower() not in self.entries:

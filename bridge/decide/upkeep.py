@@ -147,8 +147,10 @@ def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Not if the service has failed since its bake: its rollback target would be revoked."""
     service, context = rollout.service, rollout.context
-    ids = {ref.secret_id for ref in rollout.bindings[version.secret].files.references}
-    if ids != {version.id} or version.is_rolling_to(service.id):
+    binding = rollout.bindings[version.secret]
+    ids = {ref.secret_id for ref in binding.files.references}
+    sent_back = binding.on_alias and version.rolled(service.id)  # by a deploy: its proof stands
+    if (ids != {version.id} and not sent_back) or version.is_rolling_to(service.id):
         return False
     baked = version.rolled(service.id) or rollout.baked
     return baked and not fails_after_all(service, version, context.swarm, context.now)

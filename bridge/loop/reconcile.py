@@ -172,7 +172,7 @@ class Reconciler:
         if (leads, self._wiring.lead.leader) != before:
             Lifecycle(self._log).tell_lead(self._wiring.lead.leader, leads=leads)
         if self._wiring.lead.begun:
-            self._memory = Memory()
+            self._memory = Memory(values=self._applier.values.names)
             self._watch.forget()
             self._auditor.forget()
             self._writes.forget()
@@ -288,7 +288,12 @@ class Reconciler:
         return only_planned(plan, world.swarm, reviewed, self._begun)
 
     def _remember(self, asked: Asked, world: World, outcomes: tuple[Outcome, ...]) -> None:
-        self._memory = remember(asked, self._memory, world, outcomes, self._clock())
+        memory = remember(asked, self._memory, world, outcomes, self._clock())
+        values = self._applier.values
+        if values.names and not world.swarm.blind:
+            valid = (v for v in world.swarm.mirrors if v.leased and not v.leased.over)
+            values.forget_ended({version.docker_name for version in valid})
+        self._memory = replace(memory, values=values.names)
 
     def _report_troubles(self, plan: Plan, world: World) -> None:
         """Write current problems to the swarm, for the commands of operators to show.

@@ -117,6 +117,11 @@ class Reason(StrEnum):
     UNMAPPED = "Unmapped"
     NOT_UNDERSTOOD = "NotUnderstood"
 
+    # Aliases
+    ALIAS_SWITCHING = "AliasSwitching"
+    ALIAS_OUTDATED = "AliasOutdated"
+    ALIAS_UNMANAGED = "AliasUnmanaged"
+
     # Refusal
     ROLL_FAILED = "RollFailed"
     FAILED_ELSEWHERE = "FailedElsewhere"

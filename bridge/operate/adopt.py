@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.trees import grow
-from bridge.decide.versions.adoption import in_the_way, made_for, never_adopted
+from bridge.decide.versions.adoption import hand_made_aliases, in_the_way, made_for, never_adopted
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.payload import Concealed, render
@@ -43,6 +43,7 @@ class Compared:
         same: Another one with the same content, which is adopted as a version; None if none is.
         current: Whether that is Vault's current version.
         services: Names of the services that refer to it, sorted.
+        only_alias: Whether it becomes no version, and only gives its name to the alias.
     """
 
     docker: DockerSecret
@@ -50,6 +51,7 @@ class Compared:
     current: bool
     services: tuple[str, ...]
     same: DockerSecret | None = None
+    only_alias: bool = False
 
     @property
     def adopted(self) -> Adopted:
@@ -102,7 +104,10 @@ def compare(
             adopting them would roll services.
         VaultError, SwarmError: A server gives no usable answer.
     """
-    named = made_for(instance, secret.name, (*patterns, *secret.adopt_names), view)
+    if never_adopted(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
+        return tuple(_as_alias(docker, view) for _, docker in aliases)
+    further = (*patterns, *secret.adopt_names, *(name for _, name in secret.aliases))
+    named = made_for(instance, secret.name, further, view)
     made = [each for each in named if (owners or {}).get(each.name, secret.name) == secret.name]
     if not made:
         return ()
@@ -129,6 +134,11 @@ def compare(
         )
         for each in made
     )
+
+
+def _as_alias(docker: DockerSecret, view: SwarmView) -> Compared:
+    services = tuple(sorted(s.name for s in view.services_by_secret.get(docker.id, ())))
+    return Compared(docker=docker, equal=None, current=False, services=services, only_alias=True)
 
 
 def _matched(

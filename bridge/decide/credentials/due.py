@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, forced_from
 from bridge.decide.credentials.usable import rolled_back, usable_of
+from bridge.decide.versions.aliases import aliases_of, needs_generation
 from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import Window, opening_of
@@ -61,7 +62,19 @@ def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
     2. By its age, by ``rotate_every``.
     3. At once where a newer version of ``rotate_on`` asks for it, or its source calls it outdated.
     4. After an operator's rollback by none of these: only the end of what is in use overrides it.
+    5. At once in any case if its alias cannot get the value of the one in use.
     """
+    if target.secret.aliases:
+        aliases = aliases_of(target, known)
+        if needs_generation(aliases, target):
+            # The former generation cannot end first, since the alias still holds it.
+            forced_at = known.now if aliases.urgent else _by_time(target, found, known).forced_at
+            why = f"its alias needs a value: {aliases.lacking}"
+            return Due(at=known.now, open=False, forced_at=forced_at, why=why)
+    return _by_time(target, found, known)
+
+
+def _by_time(target: Target, found: Sequence[Generation], known: Context) -> Due:
     rules = target.secret.lease
     usable = usable_of(found)
     is_open = bool(usable) and _is_on_its_way(usable, target, known)

@@ -121,6 +121,8 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
     service, rollout = binding.service, case.rollout
     if service.update not in MOVING:
         return None
+    if rollout.cut_short and binding.on_alias:
+        return None  # the deploy's update only undoes ours
     waits = case.context.now < rollout.overdue_at
     by_swarm = service.update in ROLLED_BACK and service.previous is None
     ours = any(
@@ -217,7 +219,7 @@ def _would_queue(rollout: ServiceRollout, binding: Binding, mark: Blocked) -> bo
 
 def _drift_held(case: _Case, binding: Binding) -> Hold | None:
     service, left = binding.service, binding.wanted
-    if not case.context.rollout.holds_drift or binding.cannot_wait:
+    if not case.context.rollout.holds_drift or binding.cannot_wait or binding.on_alias:
         return None
     if left is None or left == binding.current or not left.rolled(service.id):
         return None
@@ -233,6 +235,9 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
     repeats = sum(at > now - FORGOTTEN_AFTER for at in sent) - 1
     if swap is None or repeats < 1:
         return None
+    by_swarm = service.update == UpdateState.ROLLBACK_COMPLETED and service.previous is None
+    if binding.on_alias and not by_swarm and now >= sent[-1] + UNSEEN:
+        return None  # deploys are expected to name the alias, and each try counts
     longest = FIRST_DAMPING if binding.lost else LONGEST_DAMPING
     until = sent[-1] + backoff_delay(repeats, FIRST_DAMPING, longest)
     if until <= now:
@@ -240,7 +245,7 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
     if now < (seen := context.rolled_at[service.id] + UNSEEN):
         message = f"the latest update of {service.name} is to be seen first"
         return binding.held(Reason.LOOKING_AGAIN, message, waits=True, until=seen)
-    if service.update == UpdateState.ROLLBACK_COMPLETED and service.previous is None:
+    if by_swarm:
         message = f"it fails on {swap.to_name}: Swarm rolls that back each time"
         return binding.held(Reason.SERVICE_UNHEALTHY, message, until=until)
     message = f"somebody moves {service.name} away from {swap.to_name} again and again"

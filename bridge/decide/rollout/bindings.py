@@ -48,6 +48,7 @@ class Binding:
         back: Why it should be rolled back; empty if it should not.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that the engine will no longer expand the file as a template.
+        on_alias: Whether its spec names a configured alias of the secret.
     """
 
     service: Service
@@ -60,6 +61,7 @@ class Binding:
     back: str = ""
     alone: bool = False
     ends: str = ""
+    on_alias: bool = False
 
     @property
     def name(self) -> str:
@@ -129,8 +131,17 @@ def bindings_by_service(
                 service, name, fields, ids, swarm, unmapped, named=named, former_names=former
             )
             binding = _bind(service, target, own, files, swarm, name in apply_fields)
-            found.setdefault(service.id, {})[name] = binding
+            found.setdefault(service.id, {})[name] = _with_alias(binding, context)
     return {service_id: each | _conflicts(each, swarm) for service_id, each in found.items()}
+
+
+def _with_alias(binding: Binding, context: Context) -> Binding:
+    configured = binding.target.secret.aliases
+    if not configured:
+        return binding
+    own = context.swarm.aliases_of(context.instance, binding.name)
+    ids = {alias.id for alias in own if (alias.file, alias.name) in configured}
+    return replace(binding, on_alias=not ids.isdisjoint(binding.service.docker_ids))
 
 
 def _bind(

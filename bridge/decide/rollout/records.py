@@ -76,6 +76,20 @@ def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
     return bool(record and record.repairs) or was_there or binding.lost
 
 
+def was_sent_back(binding: Binding) -> bool:
+    """Return whether a service was given the version that it should have, and lost it again."""
+    wanted, current, service_id = binding.wanted, binding.current, binding.service.id
+    record = wanted.records.get(service_id) if wanted else None
+    if wanted is None or record is None or wanted == current or record.skipped:
+        return False
+    if not record.done and record.index == binding.service.index:
+        return False  # that update has yet to be sent
+    # A record from before an operator's command, or before a failure, is of an earlier rollout.
+    mark = current.aside_for(service_id) if current and binding.back else None
+    causes = (cause.at for cause in (mark, wanted.asked) if cause)
+    return all(moment(record.at) >= moment(at) for at in causes)
+
+
 def reopen(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
     """Resume a deferred rollout, now that the service has tasks to judge it by."""
     service, version = rollout.service, change.version

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from bridge.decide.versions.target import Target
-from bridge.model.stored.marks import By, versions_in
+from bridge.model.stored.marks import OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -65,7 +65,16 @@ def _baseline(case: _Case) -> References | None:
         return None
     had = (version for version in case.target.mirrors if version.id in record.before_ids)
     rejected = any(v.rolled_back or case.marked_by(v) not in (None, By.SERVICE) for v in had)
-    return None if rejected else record.before
+    return None if rejected else tuple(_existing(ref, case.swarm) for ref in record.before)
+
+
+def _existing(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
+    """Replace a recorded reference to an alias that was switched since by one to its version."""
+    version = swarm.mirror_by_id.get(reference.get(OF, ""))
+    if version is None or reference["SecretID"] in swarm.secret_by_id:
+        return reference
+    file = version.files.get(version.former_aliases.get(reference["SecretID"], ""))
+    return {**reference, "SecretID": file.id, "SecretName": file.name} if file else reference
 
 
 def _baseline_gone_from_vault(case: _Case) -> References | None:

@@ -92,6 +92,8 @@ def _no_place(rollout: ServiceRollout, placed: set[str], most: int) -> str:
     A rollback that leaves the service short of tasks waits for nobody. That, or a blocked update
     that starts after all, can exceed the limit; then nothing newer is sent.
     """
+    if rollout.frees_alias:
+        return ""
     message = f"it is not its turn: max_in_flight is {most}"
     if rollout.service.id in placed:
         crowded = len(placed) > most and not rollout.rolls_back
@@ -141,6 +143,8 @@ def _reason_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
     if any(new.rolled(service_id) for _, new in moves):
         if asked := next(filter(None, (new.asked_of(service_id) for _, new in moves)), None):
             return Reason.WISHED, f"an operator asked for it by `{asked.do}`"
+        if any(binding.on_alias for binding in rollout.ready):
+            return Reason.ALIAS_SWITCHING, "it leaves the alias, which is about to be switched"
         return Reason.DRIFTED, "it was moved away from the newest version"
     if all(old and old.identity == new.identity for old, new in moves):
         return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"

@@ -25,6 +25,8 @@ class ServiceRollout:
         bindings, conditions: By the secret's name.
         updating: Whether the engine is at an update, ours or not, that should end by itself.
         reverted: Names of the secrets that Swarm or an operator was just found to have reverted.
+        cut_short: Whether a deploy has just undone its rollout, and changed nothing else.
+        frees_alias: Whether its update is one of those that all precede the switch of an alias.
         ready: The changes that no rule has held so far.
         notes: Labels to be written.
         wake: When time alone may change the decision.
@@ -37,6 +39,8 @@ class ServiceRollout:
     status: RolloutStatus
     updating: bool = False
     reverted: set[str] = field(default_factory=set)
+    cut_short: bool = False
+    frees_alias: bool = False
     ready: list[Binding] = field(default_factory=list)
     wake_updater: WakeUpdater | None = None
     notes: list[Annotate] = field(default_factory=list)

@@ -82,6 +82,8 @@ def _known(rollout: ServiceRollout) -> RolloutStatus:
             verdict.judge_swarm_rollback(rollout)
         else:
             verdict.follow_manual_rollback(rollout, service.previous)
+    else:
+        verdict.judge_cut_short(rollout)
     deferred = [SecretChange(v, r) for v in rollout.versions if (r := v.never_run_by(service.id))]
     if deferred and service.desired_tasks and not service.runs_once:
         changes = (*(records.reopen(rollout, each) for each in deferred), *rollout.status.changes)

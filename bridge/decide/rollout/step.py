@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, total
 from bridge.decide.rollout.admission import admit
 from bridge.decide.rollout.bindings import bindings_by_service
+from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
 from bridge.decide.rollout.waves import hold_later_waves
+from bridge.decide.versions.aliases import Aliases, aliases_of
 from bridge.decide.versions.choose import unread_service
 from bridge.decide.versions.target import Target, missing_service
 from bridge.model.configuration.probe import Verification
@@ -30,6 +32,7 @@ class Services:
     Attributes:
         rollouts: By the service's name.
         users: The services of each secret, by its name.
+        aliases: Of the secrets that have any, by name.
     """
 
     decision: Decision
@@ -37,6 +40,7 @@ class Services:
     users: Mapping[str, Sequence[ServiceRollout]]
     verifications: tuple[Verification, ...]
     moving: bool
+    aliases: Mapping[str, Aliases] = field(default_factory=dict)
 
 
 def move_services(targets: Sequence[Target], wished: frozenset[str], known: Context) -> Services:
@@ -55,6 +59,7 @@ def move_services(targets: Sequence[Target], wished: frozenset[str], known: Cont
             users[name].append(rollout)
     admit(rollouts, wished, known)
     hold_later_waves(rollouts, users, known)
+    aliases = _gather_for_aliases(targets, users, known)
     updates = Decision(chains=schedule(rollouts, known))
     general = Decision(holds=tuple(_missing(known))) + answer_fields(fields, users, known.swarm)
     return Services(
@@ -64,7 +69,17 @@ def move_services(targets: Sequence[Target], wished: frozenset[str], known: Cont
         users=users,
         verifications=tuple(filter(None, (r.observed.verification for r in rollouts))),
         moving=any(rollout.moving for rollout in rollouts),
+        aliases=aliases,
     )
+
+
+def _gather_for_aliases(
+    targets: Sequence[Target], users: Mapping[str, Sequence[ServiceRollout]], context: Context
+) -> dict[str, Aliases]:
+    by_name = {t.secret.name: aliases_of(t, context) for t in targets if t.secret.aliases}
+    for name, aliases in by_name.items():
+        gather_for_switch(name, aliases, users[name])
+    return by_name
 
 
 def _in_order(context: Context) -> list[Service]:

@@ -9,8 +9,11 @@ from enum import Enum, auto
 from bridge.decide.rollout import records
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import ended_with_its_node
+from bridge.decide.services.observed import is_own
 from bridge.decide.services.progress import last_error
+from bridge.decide.services.trials import tasks_ended_on, trial_of
 from bridge.decide.services.unstarted import Hindrance, reason_of, swarmed_back
+from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
@@ -207,6 +210,43 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
         why = f"Swarm rolled the service back ({service.update_message})"
         why += f"; a task reported: {error}" if (error := last_error(tasks, ids)) else ""
         judge(Failure(rollout, changes, why, reverted=True, start_error=swarmed_back(tasks, ids)))
+
+
+def judge_cut_short(rollout: ServiceRollout) -> None:
+    """Judge the rollouts that a deploy has undone by naming the alias, which blames nothing."""
+    if not any(binding.on_alias for binding in rollout.bindings.values()):
+        return
+    service = rollout.service
+    for change in _left(rollout):
+        was_sent = not change.record.done and change.record.index != service.index
+        if was_sent and rollout.bindings[change.secret].on_alias:
+            rollout.cut_short = change.is_intact(service)
+            if not change.version.good:
+                _judge_trial(rollout, change)
+
+
+def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
+    service, version, context = rollout.service, change.version, rollout.context
+    ended = tasks_ended_on(service, version, context.swarm)
+    if len(ended) > 1:
+        # Deploys may come too often for Swarm's verdict, or erase it.
+        error = last_error(ended, frozenset({version.id}))
+        why = f"its tasks failed between deploys; a task reported: {error}"
+        judge(Failure(rollout, [change], why, reverted=True))
+        return
+    trial = trial_of(service, version, context)
+    has_baked = trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
+    # Only a service that has converged is verified, and only Vault proves the bridge's own login.
+    needs_more = probe_for(service.name, context.desired.verify) or is_own(service, context)
+    if has_baked and not needs_more and rollout.bindings[change.secret].wanted == version:
+        records.close(rollout, change)
+        rollout.reverted.add(change.secret)
+        rollout.report(
+            change.secret, State.ROLLING, Reason.CONVERGED, "it has baked between deploys"
+        )
+        return
+    why = f"a deploy has sent {service.name} back to the alias"
+    records.start_over(rollout, version, Reason.SUPERSEDED, why)
 
 
 def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:

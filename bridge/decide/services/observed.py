@@ -8,6 +8,7 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.services.progress import Progress, on_trial, progress_of, settled_at, watched
+from bridge.decide.services.trials import trial_of
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
@@ -70,7 +71,7 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     if _awaits_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(seen, settled_at=settled, baked_at=inf, awaits=awaits)
-    baked = max(watch.since + context.rollout.bake, settled)
+    baked = max(watch.since + _bake_left(service, candidates, context), settled)
     wake += (baked,) if candidates else ()  # other services' watches begin anew in each cycle
     wanted = _verification(service, candidates, watch.good, context) if baked <= now else None
     seen = replace(seen, settled_at=settled, baked_at=baked, wake=wake, verification=wanted)
@@ -81,6 +82,15 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     if found and not (found.passed or baseline_expires):
         return replace(seen, baked_at=None, refuted=f"its verification failed: {found.message}")
     return seen
+
+
+def _bake_left(service: Service, candidates: Iterable[str], context: Context) -> float:
+    """Return the bake time, less what has run in rollouts that a deploy cut short."""
+    if not context.memory.trials:
+        return context.rollout.bake
+    versions = (context.swarm.mirror_by_id[each] for each in candidates)
+    earlier = min((trial_of(service, each, context).earlier for each in versions), default=0.0)
+    return max(0.0, context.rollout.bake - earlier)
 
 
 def _verification(

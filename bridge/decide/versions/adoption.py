@@ -19,6 +19,7 @@ from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
+from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import OperatorRequest
@@ -88,6 +89,8 @@ def adoption(
     It can be repeated after a crash: what was written then is there, and the rest is written.
     """
     secret, swarm = target.secret, known.swarm
+    if never_adopted(secret) and secret.aliases:
+        return tuple(_as_aliases(secret, wish, known))
     refused = never_adopted(secret) or in_the_way(
         known.instance, secret.name, (each.secret_id for each in wish.adopts), swarm
     )
@@ -110,6 +113,33 @@ def adoption(
             )
         new[docker.id] = equal or made_by_hand(secret.source, docker.created)
     return tuple(_notes(target, wish, new, known))
+
+
+def hand_made_aliases(
+    instance: str, secret: DesiredSecret, swarm: SwarmView
+) -> Iterator[tuple[str, DockerSecret]]:
+    """Yield each file whose alias has the name of a hand-made Docker secret, with that."""
+    for file, name in secret.aliases:
+        holder = swarm.secret_by_lower_name.get(name.lower())
+        if holder and holder.name == name and swarm.may_be_adopted(holder.id, instance):
+            yield file, holder
+
+
+def _as_aliases(
+    secret: DesiredSecret, request: OperatorRequest, context: Context
+) -> Iterator[Annotate]:
+    """Let the first switch replace hand-made Docker secrets that cannot become a version."""
+    requested = {each.secret_id for each in request.adopts}
+    for file, docker in hand_made_aliases(context.instance, secret, context.swarm):
+        if docker.id in requested:
+            yield Annotate(
+                secret=secret.name,
+                secret_id=docker.id,
+                docker_name=docker.name,
+                reason=Reason.ALIAS_SWITCHING,
+                why="it was made by hand, and is the alias from now on",
+                put=alias_labels(context.instance, secret.name, file, None),
+            )
 
 
 def _notes(

@@ -16,7 +16,7 @@ from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.content_age import MOST_READS, date_notes, with_earlier_content
 from bridge.decide.versions.prune import stray_removals
 from bridge.decide.versions.target import Target, find_target
-from bridge.model.cycle.actions import Chain, CreateSecret, NoteState
+from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, SecondLook
 from bridge.model.reasons import Reason
@@ -88,6 +88,8 @@ def _as_configured(target: Target, known: Context) -> Target:
     if secret.mistake:
         hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.mistake)
         return replace(target, create=None, hold=hold)
+    if secret.aliases and isinstance(create, MintGeneration):
+        return replace(target, create=replace(create, aliased=True))
     if known.rollout.skips_unchanged and isinstance(create, CreateSecret):
         needed = (m for m in target.mirrors if m.id in swarm.needed_ids and not m.leased)
         keepable = [version for version in needed if version.shape == secret.content.shape]

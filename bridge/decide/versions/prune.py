@@ -207,6 +207,8 @@ def needed_by(own: Collection[SecretVersion], swarm: SwarmView) -> str:
     still = _with_tasks(ids, swarm)
     if still:  # 2
         return f"it is used by unfinished tasks of {_listed(still)}"
+    if aliases := [a.name for a in swarm.alias_by_id.values() if a.version_id in ids]:
+        return f"the alias {_listed(aliases)} holds it"
     before = [s.name for s in swarm.services if s.previous and ids & s.previous]
     if before:  # 3
         restored = f"`docker service rollback` of {_listed(before)} would restore it"

@@ -85,8 +85,8 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
     """
     takes: dict[str, set[str]] = {}
     tried: set[str] = set()
-    for service in swarm.services_by_secret.get(version.id, ()):
-        takes[service.name] = {ref.file for ref in service.references_to([version.id])}
+    for service, files in _takers(version, swarm):
+        takes[service.name] = files
         if has_run_on(service, version, swarm):
             tried |= takes[service.name]
     for mapping in secret.services:
@@ -96,6 +96,17 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
     if version.leased and tried:
         return []
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
+
+
+def _takers(version: SecretVersion, swarm: SwarmView) -> Iterator[tuple[Service, set[str]]]:
+    """Yield the services of a version with their files, also those that are back on an alias."""
+    for service in swarm.services_by_secret.get(version.id, ()):
+        yield service, {ref.file for ref in service.references_to([version.id])}
+    aliases = swarm.aliases_of(version.instance, version.secret)
+    for alias in aliases:
+        for service in swarm.services_by_alias.get(alias.id, ()):
+            if version.rolled(service.id) and version.id not in service.secret_ids:
+                yield service, {each.file for each in aliases if each.id in service.docker_ids}
 
 
 def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:

@@ -236,6 +236,7 @@ class DesiredSecret:
         max_age: Seconds after which content in use is overdue for rotation; None for never.
         waves: The waves of its services; None for those of ``Rollout``.
         precheck: The database that each new credential has to log in to before services have it.
+        aliases: Pairs of a file and the fixed name that holds its newest proven version.
         stack_keys: Pairs of a stack and a key by which its files refer to the secret.
         adopt_names: Its hand-made Docker secrets besides ``name`` and ``name_vN``.
         mistake: Why no credential would have what its files ask for; empty if one may.
@@ -251,6 +252,7 @@ class DesiredSecret:
     max_age: float | None = None
     waves: Waves | None = None
     precheck: Precheck | None = None
+    aliases: tuple[tuple[str, str], ...] = ()
     # The digests in plan files of earlier releases do not cover names and keys.
     stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     adopt_names: tuple[str, ...] = field(default=(), repr=False)
@@ -277,9 +279,10 @@ class DesiredSecret:
 
     @property
     def former_names(self) -> dict[str, str]:
-        """The file that replaces each of the ``adopt_names``; it is empty without ``files``."""
+        """The file that replaces each former name, or hand-made alias; empty without ``files``."""
         of_files = {name: file for file, name in self.file_adopt_names}
-        return dict.fromkeys(self.adopt_names, "") | of_files
+        aliases = {name: file for file, name in self.aliases if name != self.names[file]}
+        return dict.fromkeys(self.adopt_names, "") | of_files | aliases
 
     @property
     def keys_in_stacks(self) -> tuple[tuple[str, str, str], ...]:
@@ -323,6 +326,7 @@ class Tree:
         include, exclude: Patterns of relative paths; without any in ``include`` it has all.
         mirror_all: Whether those are mirrored too that no service asks for or refers to.
         max_age: As of ``DesiredSecret``.
+        alias: Whether each has an alias of its own name.
     """
 
     place: Prefix
@@ -333,6 +337,7 @@ class Tree:
     exclude: tuple[str, ...] = ()
     mirror_all: bool = False
     max_age: float | None = None
+    alias: bool = False
 
     def has(self, path: str) -> bool:
         """Return whether a relative path is a secret of this tree."""
@@ -352,7 +357,10 @@ class Tree:
 
     def secret(self, name: str, source: Source) -> DesiredSecret:
         """Return one of its secrets."""
-        return DesiredSecret(name=name, source=source, content=self.content, max_age=self.max_age)
+        aliases = (("", name),) if self.alias else ()
+        return DesiredSecret(
+            name=name, source=source, content=self.content, max_age=self.max_age, aliases=aliases
+        )
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -453,6 +461,12 @@ class Desired:
         """A fingerprint of the configuration, which holds no value of any secret."""
         text = repr(self)
         # Plan files of releases without these fields name the digest, so they count only if set.
-        for absent in (", files=()", ", file=''", ", skips_unchanged=False"):
+        for absent in (
+            ", files=()",
+            ", file=''",
+            ", skips_unchanged=False",
+            ", aliases=()",
+            ", alias=False",
+        ):
             text = text.replace(absent, "")
         return hashlib.sha256(text.encode()).hexdigest()[:32]

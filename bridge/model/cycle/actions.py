@@ -13,6 +13,7 @@ from bridge.model.configuration.desired import Content
 from bridge.model.configuration.probe import Precheck
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.alias import Alias
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import By, RollRecord
@@ -104,6 +105,7 @@ class MintGeneration:
         rotate: For static roles: whether Vault rotates the role first.
         precheck: The database that the credential has to log in to first; None where it need not.
         untried: Whether it is used though that cannot be tried, since services are left with none.
+        aliased: Whether its value is kept in memory for the secret's aliases.
     """
 
     secret: str
@@ -118,6 +120,7 @@ class MintGeneration:
     rotate: bool = False
     precheck: Precheck | None = None
     untried: bool = False
+    aliased: bool = False
 
     @property
     def summary(self) -> str:
@@ -337,6 +340,39 @@ class WakeUpdater:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class SwitchAlias:
+    """Give the aliases of a secret the bytes of a version.
+
+    Attributes:
+        removes: The aliases with other bytes; no spec names them.
+        creates: File and name of each alias that is created, in their place or anew.
+        relabels: The aliases that have these bytes already.
+        previous_of: Ids of the services whose previous spec names one of ``removes``.
+    """
+
+    secret: str
+    version: SecretVersion = field(repr=False)
+    content: Content
+    removes: tuple[Alias, ...] = ()
+    creates: tuple[tuple[str, str], ...] = ()
+    relabels: tuple[Alias, ...] = ()
+    previous_of: tuple[str, ...] = ()
+    reason: Reason
+    why: str
+
+    @property
+    def docker_name(self) -> str:
+        """The names of the aliases."""
+        names = (*(name for _, name in self.creates), *(alias.name for alias in self.relabels))
+        return ", ".join(names)
+
+    @property
+    def summary(self) -> str:
+        """One line that describes the action."""
+        return f"switch alias {self.docker_name} to {self.version.docker_name}"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class RemoveSecret:
     """Remove a Docker secret that nothing needs, after one more look at the swarm (I1).
 
@@ -397,6 +433,7 @@ Action = (
     | Annotate
     | RollService
     | WakeUpdater
+    | SwitchAlias
     | RemoveSecret
     | NoteState
 )
@@ -419,6 +456,9 @@ def action_key(action: Action) -> str:
             return f"roll {action.service_id} " + " ".join(swap.to_id for swap in action.swaps)
         case WakeUpdater():
             return f"wake {action.service_id}"
+        case SwitchAlias():
+            # A name that is missing must not wait for the backoff of the switch that removed it.
+            return f"alias {action.version.docker_name} {len(action.removes)}"
         case RemoveSecret():
             return f"remove {action.docker_name}"
         case NoteState():

@@ -46,6 +46,21 @@ class Watch:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class Trial:
+    """The observed seconds for which tasks of a service ran on a version that has an alias.
+
+    Attributes:
+        earlier: In the rollouts that a deploy has cut short.
+        current: In the present one.
+        looked: When the tasks were last looked at.
+    """
+
+    earlier: float = 0.0
+    current: float = 0.0
+    looked: float
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class Backoff:
     """The pause after a failed action, which doubles with each failure in a row.
 
@@ -103,6 +118,8 @@ class Memory:
         met: When each update of a service was first seen, by the service's id and the engine's time
             of the update; each Docker secret, by its id and 0; and the same way since when the node
             of a task is lost.
+        trials: By the ids of a service and of a version that is not good yet.
+        values: Names of the generations whose value this process has kept for an alias.
     """
 
     seen: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)
@@ -115,6 +132,8 @@ class Memory:
     lease_ends: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
+    trials: Mapping[tuple[str, str], Trial] = field(default_factory=dict)
+    values: frozenset[str] = frozenset()
 
     def since(self, owner: str, date: float, now: float) -> float:
         """Return when an event with a date happened, so that seconds can be counted from it.
@@ -155,6 +174,8 @@ class Memory:
             lease_ends={key: at + by for key, at in self.lease_ends.items()},
             dates={key: at + by for key, at in self.dates.items()},
             met={key: at + by for key, at in self.met.items()},
+            trials={key: replace(t, looked=t.looked + by) for key, t in self.trials.items()},
+            values=self.values,
         )
 
 

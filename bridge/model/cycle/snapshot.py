@@ -82,14 +82,19 @@ def write_memory(memory: Memory) -> Json:
     it a command would doubt what the bridge knows, and announce what that has tried in vain.
     """
     backoffs = {key: _fields_of(backoff) for key, backoff in memory.backoffs.items()}
-    return {"vanished": dict(memory.vanished), "backoffs": backoffs}
+    return {
+        "vanished": dict(memory.vanished),
+        "backoffs": backoffs,
+        "values": sorted(memory.values),
+    }
 
 
 def read_memory(raw: Mapping[str, Any]) -> Memory:
     """Return what ``write_memory`` wrote. Raises as ``read_view`` does."""
     backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
     vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
-    return Memory(vanished=vanished, backoffs=backoffs)
+    values = frozenset(map(str, raw.get("values", ())))
+    return Memory(vanished=vanished, backoffs=backoffs, values=values)
 
 
 def read_view(raw: Mapping[str, Any]) -> VaultView:

@@ -20,6 +20,7 @@ class Event(StrEnum):
     MINTED = "minted"
     PRUNED = "pruned"
     STRAY_REMOVED = "stray_removed"
+    ALIAS_SWITCHED = "alias_switched"
     UNUSED = "unused"
     ADOPTED = "adopted"
     CONTENT_DATED = "content_dated"
@@ -142,6 +143,7 @@ EVENTS: Mapping[Event, About] = {
         "a single file was removed: of a destroyed version, or of none, as after a crash",
         ("secret", "docker_secret", "reason", "message"),
     ),
+    Event.ALIAS_SWITCHED: About("info", "the aliases of a secret now hold this version", _VERSION),
     Event.UNUSED: About(
         "info",
         "no task uses this version; you can revoke the values that the newest version replaced",

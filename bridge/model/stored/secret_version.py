@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakValueDictionary
 
+from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased
@@ -23,6 +24,7 @@ from bridge.model.text.times import instant, moment
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
     ADOPTED,
+    ALIASED,
     ALLOWED,
     ASIDE,
     ASKED,
@@ -88,6 +90,7 @@ class SecretVersion:
         unchanged: Ids of Docker secrets of earlier versions that services may keep in its place,
             since they have the bytes of the same file of this one (``rollout.on_unchanged``).
         dated: The dates of its content, if a label has them: see ``content_dates``.
+        aliased: The label that names its removed aliases, see ``former_aliases``.
         read_from: What it was read from, where it was.
         order: The sort key: the identity's, then which copy of the version it is.
         rotation: Name of the rotation to its version: see ``rotation_of``.
@@ -125,6 +128,7 @@ class SecretVersion:
     parts: Mapping[str, StoredFile] = field(default_factory=dict)
     unchanged: frozenset[str] = frozenset()
     dated: ContentDates | None = None
+    aliased: str = ""
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
@@ -147,6 +151,11 @@ class SecretVersion:
         """The dates of its content; without the label, each file is as old as the version."""
         files = (self.file, *self.parts)
         return self.dated or ContentDates(dict.fromkeys(files, self.identity.created), self.file)
+
+    @property
+    def former_aliases(self) -> Mapping[str, str]:
+        """The file of each removed alias that held it, by the alias's id."""
+        return read_former_aliases(self.aliased) if self.aliased else _NONE
 
     @property
     def lease_role(self) -> Source | None:
@@ -453,5 +462,6 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         parts=read_parts(labels) if FILE in labels else _NONE,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _NOBODY,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
+        aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )

@@ -1,14 +1,14 @@
 """Shows services and tasks with the versions that they have, in place of Docker secrets.
 
-Mostly these are the same. But a version with several files has several Docker secrets, and with
-``rollout.on_unchanged: skip`` the Docker secret of an earlier version stands in for a later one
-with the same content. So does the file that is left of a destroyed version. After this step no
-rule needs to know either.
+Mostly these are the same. But a version with several files has several Docker secrets, and an alias
+is a copy of one. With ``rollout.on_unchanged: skip`` the Docker secret of an earlier version stands
+in for a later one with the same content, and so does the file that is left of a destroyed version.
+After this step no rule needs to know any of that.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.model.stored.docker_secret import SECRET
@@ -16,12 +16,14 @@ from bridge.model.stored.marks import OF
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import FILE, INSTANCE, UNCHANGED
+from bridge.model.versions.labels import ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
+
+_NOT_PLAIN = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
 
 def by_version(view: SwarmView) -> SwarmView:
     """Return the view of what the engine listed, with the id of a version for each of its files."""
-    if not any(FILE in secret.labels or UNCHANGED in secret.labels for secret in view.secrets):
+    if all(secret.labels.keys().isdisjoint(_NOT_PLAIN) for secret in view.secrets):
         return view
     owners = _Owners(view)
     standing_in = frozenset(owners.standing_in())
@@ -51,6 +53,13 @@ class _Owners:
     def __init__(self, view: SwarmView) -> None:
         self._view = view
         self._made_for = {file.id: each for each in view.mirrors for file in each.files.values()}
+        self._file_of: dict[str, str] = {}
+        self._original: dict[str, str] = {}
+        for alias_id, version, file in _aliases(view):
+            self._made_for[alias_id] = version
+            self._file_of[alias_id] = file
+            if file in version.files:
+                self._original[alias_id] = version.files[file].id
         self._secret_of = {id_: (v.instance, v.secret) for id_, v in self._made_for.items()}
         for stray in view.strays:
             self._secret_of[stray.id] = stray.labels.get(INSTANCE, ""), stray.labels[SECRET]
@@ -61,7 +70,7 @@ class _Owners:
         references = tuple(self._reference(ref, versions) for ref in service.references)
         if previous:
             # A rollback by hand rejects the version that was rolled out, and any that was skipped.
-            own = self.versions_of(previous)
+            own = self.versions_of(previous) | (previous & self._view.alias_by_id.keys())
             previous = frozenset((*self._versions(service.id, previous).values(), *own))
         return replace(service, references=references, previous=previous)
 
@@ -81,7 +90,7 @@ class _Owners:
         pairs += [(ref["SecretID"], ref[OF]) for r in records for ref in r.before if OF in ref]
         for docker_id, version_id in pairs:
             if self._own_id(docker_id) != version_id:
-                yield docker_id
+                yield self._original.get(docker_id, docker_id)
 
     def _own_id(self, docker_id: str) -> str:
         version = self._made_for.get(docker_id)
@@ -91,6 +100,7 @@ class _Owners:
         secret, version_id = self._view.secret_by_id.get(ref.secret_id), versions[ref.secret_id]
         docker_id = "" if version_id == ref.secret_id else ref.secret_id
         file = secret.labels.get(FILE, "") if secret else ""
+        file = self._file_of.get(ref.secret_id, file)
         return replace(ref, secret_id=version_id, docker_id=docker_id, file=file)
 
     def _versions(self, service_id: str, held: frozenset[str]) -> Mapping[str, str]:
@@ -99,13 +109,31 @@ class _Owners:
             found = self._known[service_id, held] = {each: each for each in held}
             ours = grouped((self._secret_of[each], each) for each in held & self._secret_of.keys())
             for secret, ids in ours.items():
-                same = (v for v in self._view.mirrors_of(*secret) if v.unchanged.issuperset(ids))
-                later = [version for version in same if _may_count(version, service_id)]
-                own = (self._made_for[each] for each in ids if each in self._made_for)
-                settled = all(_is_settled(version, service_id) for version in own)
-                newest = max(later, key=lambda v: v.created, default=None) if settled else None
+                newest = self._skipped_to(service_id, secret, ids)
                 found |= {each: newest.id if newest else self._own_id(each) for each in ids}
         return self._known[service_id, held]
+
+    def _skipped_to(
+        self, service_id: str, secret: tuple[str, str], ids: Sequence[str]
+    ) -> SecretVersion | None:
+        """Return the newest version for which a service keeps these Docker secrets, if any."""
+        own = (self._made_for[each] for each in ids if each in self._made_for)
+        if not all(_is_settled(version, service_id) for version in own):
+            return None
+        originals = {self._original.get(each, each) for each in ids}
+        same = (v for v in self._view.mirrors_of(*secret) if v.unchanged >= originals)
+        later = [version for version in same if _may_count(version, service_id)]
+        return max(later, key=lambda version: version.created, default=None)
+
+
+def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
+    """Yield the id, version and file of each alias; tasks may still have one that was removed."""
+    for version in view.mirrors:
+        for alias_id, file in version.former_aliases.items():
+            yield alias_id, version, file
+    for alias in view.alias_by_id.values():
+        if held := view.mirror_by_id.get(alias.version_id or ""):
+            yield alias.id, held, alias.file
 
 
 def _is_settled(version: SecretVersion, service_id: str) -> bool:

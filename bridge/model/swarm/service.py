@@ -187,6 +187,11 @@ class Service:
         """Ids of the Docker secrets that the Spec refers to."""
         return frozenset(self._references_by_id)
 
+    @property
+    def docker_ids(self) -> frozenset[str]:
+        """Ids of the Docker secrets that the Spec names, whichever versions they count as."""
+        return frozenset(ref.docker_id or ref.secret_id for ref in self.references)
+
     def references_to(self, secret_ids: Iterable[str]) -> tuple[Reference, ...]:
         """Return the references to some Docker secrets, in the order of the Spec."""
         held = self.secret_ids.intersection(secret_ids)

@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, is_part
 from bridge.model.stored.marks import By
@@ -185,12 +186,16 @@ class SwarmView:
     def is_a_bridges(self, secret_id: str) -> bool:
         """Return whether a Docker secret carries labels of a bridge, of whichever instance."""
         secret = self.secret_by_id.get(secret_id)
-        return secret is not None and any(label.startswith(PREFIX) for label in secret.labels)
+        if secret is None or self.is_hand_made_alias(secret_id):
+            return False
+        return any(label.startswith(PREFIX) for label in secret.labels)
 
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret was made by hand, or is this bridge's and lost labels."""
         secret = self.secret_by_id.get(secret_id)
         if secret is None or secret_id in self.mirror_by_id or is_part(secret.labels):
+            return False
+        if secret_id in self.alias_by_id:
             return False
         return secret.labels.get(INSTANCE, instance) == instance
 
@@ -251,17 +256,51 @@ class SwarmView:
         """Return the versions that a bridge is rolling out to a service, in its spec or not."""
         return [m for m in self.open_records.get(service_id, ()) if m.instance == instance]
 
+    # --- aliases ---------------------------------------------------------------------------------
+
+    @cached_property
+    def alias_by_id(self) -> Mapping[str, Alias]:
+        """The aliases of all instances."""
+        return {alias.id: alias for secret in self.secrets if (alias := Alias.read(secret))}
+
+    def aliases_of(self, instance: str, name: str) -> tuple[Alias, ...]:
+        """Return the aliases of one secret, whether the configuration still has them or not."""
+        return self._aliases_by_name.get((instance, name), ())
+
+    @cached_property
+    def _aliases_by_name(self) -> Mapping[tuple[str, str], tuple[Alias, ...]]:
+        return grouped(((each.instance, each.secret), each) for each in self.alias_by_id.values())
+
+    def is_hand_made_alias(self, secret_id: str) -> bool:
+        """Return whether a Docker secret is an alias that holds no known version."""
+        alias = self.alias_by_id.get(secret_id)
+        return alias is not None and alias.version_id not in self.mirror_by_id
+
+    @cached_property
+    def aliased_ids(self) -> frozenset[str]:
+        """Ids of the versions that an alias holds: any deploy may give them to a service."""
+        return frozenset(filter(None, (alias.version_id for alias in self.alias_by_id.values())))
+
+    @cached_property
+    def services_by_alias(self) -> Mapping[str, tuple[Service, ...]]:
+        """Services by the id of each alias that their Spec names."""
+        return grouped(
+            (alias_id, service)
+            for service in self.services
+            for alias_id in service.docker_ids & self.alias_by_id.keys()
+        )
+
     # --- what uses a Docker secret ---------------------------------------------------------------
 
     @cached_property
     def used_ids(self) -> frozenset[str]:
-        """Ids of the Docker secrets that a Spec or an unfinished task refers to.
+        """Ids of the Docker secrets that a Spec, an unfinished task or an alias refers to.
 
         A task on a node that is down may come back, so it counts too. An object that could not be
         read may refer to any of them, so all mirrors count as used while there is one.
         """
         used = set(self.mirror_by_id) if self.blind else set[str]()
-        used.update(*(service.secret_ids for service in self.services))
+        used.update(self.aliased_ids, *(service.secret_ids for service in self.services))
         used.update(*{task.secret_ids for task in self.tasks if task.unfinished})
         return frozenset(used)
 
@@ -273,6 +312,8 @@ class SwarmView:
         Args:
             absent: Ids of the tasks that do not count, unless their nodes are back by now.
         """
+        if secret_id in self.aliased_ids:
+            return True
         unsure = self.blind or self.torn
         if secret_id in self.services_by_secret or (unsure and secret_id in self.mirror_by_id):
             return True
@@ -409,6 +450,7 @@ def hand_made_in_use(
     return grouped(
         (owner, found)
         for found in swarm.secrets
-        if found.id in swarm.used_ids and not swarm.is_a_bridges(found.id)
+        if found.id in swarm.used_ids or found.id in swarm.alias_by_id
+        if not swarm.is_a_bridges(found.id)
         for owner in {owners[name] for name in names_by_hand(found.name) if name in owners}
     )

@@ -16,7 +16,7 @@ from bridge.model.versions.source import Identity, Source, source_from
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
 LAYOUT = f"{PREFIX}layout"
-OWN_LAYOUT = 2
+OWN_LAYOUT = 3
 """The newest layout of labels that this bridge knows. It writes the oldest one that will do.
 
 It is raised where an older bridge would misunderstand what a newer one writes, and act on it. What
@@ -38,6 +38,9 @@ UNCHANGED = f"{PREFIX}unchanged"
 CONTENT = f"{PREFIX}content"
 FILE = f"{PREFIX}file"
 PARTS = f"{PREFIX}parts"
+ALIAS_OF = f"{PREFIX}alias_of"
+ALIAS_FILE = f"{PREFIX}alias_file"
+ALIASED = f"{PREFIX}aliased"
 SOURCE = f"{PREFIX}source"
 FILES_OF = f"{PREFIX}files_of"
 ASKED = f"{PREFIX}asked"
@@ -62,7 +65,8 @@ SERIAL = f"{PREFIX}serial"
 EXPIRES = f"{PREFIX}expires"
 ISSUER = f"{PREFIX}issuer"
 WOKEN = f"{PREFIX}woken"
-"""The one label that is written on a service: it wakes an updater that hangs on a dead node."""
+"""The one label that is written on a service. Changing it wakes an updater that hangs on a dead
+node, and replaces a previous spec that names an alias."""
 
 _T = TypeVar("_T")
 

@@ -31,6 +31,11 @@ def is_valid_name(name: str) -> bool:
     return len(name) <= MAX_NAME and _NAME.fullmatch(name) is not None
 
 
+def is_valid_alias(name: str) -> bool:
+    """Return whether Docker allows a name, and no version could have it."""
+    return len(name) <= _MOST and bool(_NAME.fullmatch(name)) and not _VERSION.search(name)
+
+
 def name_of_file(secret: str, file: str) -> str:
     """Return what the Docker secrets of a file are called before ``_vN``; ``file`` may be empty."""
     return f"{secret}_{file}" if file else secret

@@ -184,6 +184,11 @@ class Source(ABC):
         return Ending.LEASE if self.has_lease else Ending.ROTATION
 
     @property
+    def is_issued_once(self) -> bool:
+        """Whether Vault never gives the value of one of its generations a second time."""
+        return self.leased and self.ending != Ending.ROTATION
+
+    @property
     def revokes(self) -> bool:
         """Whether the bridge ends a former credential; if not, that is valid until it expires."""
         return True

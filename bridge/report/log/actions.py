@@ -14,6 +14,7 @@ from bridge.model.cycle.actions import (
     NoteState,
     RemoveSecret,
     RollService,
+    SwitchAlias,
     Tend,
     TendGeneration,
     WakeUpdater,
@@ -102,6 +103,8 @@ def event_of(action: Action) -> Event:
             return Event.ROLLING_BACK if back else Event.ROLLING
         case WakeUpdater():
             return Event.UPDATER_WOKEN
+        case SwitchAlias():
+            return Event.ALIAS_SWITCHED
         case RemoveSecret():
             return Event.STRAY_REMOVED if action.stray else Event.PRUNED
         case Annotate() | NoteState():
@@ -162,6 +165,8 @@ def facts_of(action: Action, instance: str, view: SwarmView | None) -> tuple[Fac
             rolled = view.rolling_to(instance, action.service_id) if view else ()
             facts = tuple(_of(m, action.service_name) for m in rolled)
             return facts or (Fact(service=action.service_name),)
+        case SwitchAlias():
+            return (_of(action.version, ""),)
         case NoteState():
             return (Fact(secret=action.secret),)
 

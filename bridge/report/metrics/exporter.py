@@ -31,6 +31,7 @@ from bridge.model.cycle.actions import (
     NoteState,
     RemoveSecret,
     RollService,
+    SwitchAlias,
     TendGeneration,
     WakeUpdater,
 )
@@ -260,6 +261,8 @@ def action_name(action: Action) -> str:
             return "roll"
         case WakeUpdater():
             return "wake_updater"
+        case SwitchAlias():
+            return "switch_alias"
         case RemoveSecret():
             return "remove_secret"
         case NoteState():

@@ -74,7 +74,7 @@ def former_value(
     """Return what became of the value that services had before the complete version."""
     if complete is None:
         return "in use"
-    if not complete.leased and swarm.used_ids.isdisjoint(mirror.id for mirror in mirrors):
+    if not complete.leased and not any(_is_handed_out(v, complete, swarm) for v in mirrors):
         return "none"  # without a service no version becomes good, and none is marked as unused
     others = [version for version in mirrors if version.identity != complete.identity]
     same = _same_value(complete, mirrors)
@@ -86,6 +86,12 @@ def former_value(
     if unretired(complete, mirrors, swarm):
         return "in use"
     return "unused" if others else "none"
+
+
+def _is_handed_out(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
+    if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
+        return True
+    return version.id in swarm.aliased_ids and version.id != complete.id
 
 
 def value_before_since(

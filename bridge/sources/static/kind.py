@@ -19,7 +19,7 @@ from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
 from bridge.model.versions.labels import ROLE
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 from bridge.sources.checks import (
     OUTAGE,
     TERMINATE,
@@ -112,6 +112,16 @@ class Static(Kind[StaticRoles, StaticSection]):
             return NewCredential(password.fields, password.rotated, {ROLE: role})
 
         return Prepared(make, lasting=action.rotate)
+
+    def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
+        """Read a password again, for an alias; None if its role was rotated since."""
+        source = version.source
+        assert isinstance(source, StaticRoles)  # noqa: S101 - it is of this kind
+        for role in source.roles:
+            if vault.statics.role(source, role).rotated == version.created:
+                password = vault.statics.password(source, role)
+                return password.fields if password.rotated == version.created else None
+        return None
 
     def rotation(
         self, vault: Vault, source: StaticRoles, leased: Leased, created: str, in_use: InUse

@@ -180,11 +180,11 @@ def test_a_secret_whose_newest_version_is_not_understood_moves_nowhere(on: int) 
 def test_labels_of_a_newer_bridge_hold_the_secret_and_say_so() -> None:
     """As after a way back to an older version: it must not act on what it would misunderstand."""
     fake, desired = _scene(2)
-    view, plan = _plan(_Damaged(fake, "secrets", ("Spec", "Labels", LAYOUT), "3"), desired)
+    view, plan = _plan(_Damaged(fake, "secrets", ("Spec", "Labels", LAYOUT), "4"), desired)
     (condition,) = (c for c in plan.conditions if c.name == "db")
     assert condition.reason == Reason.NOT_UNDERSTOOD
-    assert "db_v4 (its labels are of layout 3, written by a newer bridge" in condition.message
-    assert "this one knows 2: update it" in condition.message
+    assert "db_v4 (its labels are of layout 4, written by a newer bridge" in condition.message
+    assert "this one knows 3: update it" in condition.message
     assert view.blind
     assert not _removes(plan)
     assert _creates(plan) == {"other"}
@@ -196,10 +196,11 @@ def test_labels_of_a_newer_bridge_hold_the_secret_and_say_so() -> None:
     [
         ("default", "1", True),
         ("default", "2", True),
-        ("default", "3", False),
+        ("default", "3", True),
+        ("default", "4", False),
         ("default", "", False),
         ("default", "one", False),
-        ("other", "3", True),
+        ("other", "4", True),
     ],
 )
 def test_only_layouts_of_our_own_instance_matter(instance: str, layout: str, known: bool) -> None:

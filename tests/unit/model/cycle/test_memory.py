@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bridge.model.cycle.memory import Backoff, Memory, SecondLook, Watch
+from bridge.model.cycle.memory import Backoff, Memory, SecondLook, Trial, Watch
 from bridge.model.reasons import Reason
 from tests.support.builders import NOW, identity
 
@@ -25,8 +25,10 @@ FULL = Memory(
     lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
+    trials={("s", "a"): Trial(earlier=4.0, current=2.0, looked=NOW - 1)},
+    values=frozenset({"db_v1"}),
 )
-NO_TIMES = {"idle", "stuck", "granted", "period", "longest", "paths"}
+NO_TIMES = {"idle", "stuck", "earlier", "current", "granted", "period", "longest", "paths"}
 """Spans of seconds, and what has dates of Vault's."""
 
 

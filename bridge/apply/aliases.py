@@ -1,0 +1,151 @@
+"""Switches aliases, and keeps the values that Vault issues only once until that is done."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager, suppress
+
+from bridge.apply.contents import Data, holds
+from bridge.errors import ContentRefused, NameTaken, NotFound, SwarmRefused, VaultRefused
+from bridge.model.content.payload import render_files
+from bridge.model.cycle.actions import SwitchAlias
+from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.reasons import Reason
+from bridge.model.stored.alias import Alias, alias_labels, read_former_aliases
+from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, RETIRING, UNUSED, WOKEN
+from bridge.servers.label_writes import write_labels
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
+
+_FORMER_ALIASES = 200
+"""Most removed aliases that a version remembers; only repeated rollbacks give it several."""
+
+
+class IssuedValues:
+    """The values of the valid generations that have an alias, in memory only (I6)."""
+
+    def __init__(self) -> None:
+        self._values: dict[str, Data] = {}
+        self._seen: set[str] = set()
+
+    @property
+    def names(self) -> frozenset[str]:
+        """Names of the versions whose value is kept."""
+        return frozenset(self._values)
+
+    def keep(self, name: str, data: Data) -> None:
+        """Keep the value of a generation that is about to be stored."""
+        self._values[name] = data
+        self._seen.discard(name)
+
+    def get(self, name: str) -> Data | None:
+        """Return the value of a version, if it is kept."""
+        return self._values.get(name)
+
+    def forget(self, name: str) -> None:
+        """Drop the value of a version."""
+        self._values.pop(name, None)
+        self._seen.discard(name)
+
+    def forget_ended(self, valid: Collection[str]) -> None:
+        """Drop the values of generations that were valid, and are no longer."""
+        for name in self._seen.difference(valid):
+            self.forget(name)
+        self._seen.update(name for name in valid if name in self._values)
+
+
+class Switcher:
+    """Carries out ``SwitchAlias``.
+
+    Args:
+        whole: Gives a block that has begun some more time to finish after a stop.
+    """
+
+    def __init__(
+        self,
+        vault: Vault,
+        swarm: Swarm,
+        *,
+        values: IssuedValues,
+        whole: Callable[[], AbstractContextManager[None]],
+    ) -> None:
+        self._vault = vault
+        self._swarm = swarm
+        self._values = values
+        self._whole = whole
+
+    def switch(self, action: SwitchAlias) -> Outcome:
+        """Do all that may fail first: deploys fail from the removal until the creation."""
+        spec = self._swarm.secret(action.version.id)["Spec"]
+        if not (spec.get("Labels") or {}).keys().isdisjoint((ASIDE, UNUSED, RETIRING)):
+            return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")
+        data = self._value(action) if action.creates else {}
+        if data is None:
+            return Outcome(action, Result.MOVED, "the value of the version is no longer at hand")
+        for service_id in action.previous_of:
+            self._replace_previous_spec(service_id, action)
+        for alias in action.removes:
+            self._record(alias)
+        try:
+            with self._whole():
+                self._replace(action, data, (spec.get("Templating") or {}).get("Name") or "")
+        except NameTaken:
+            return Outcome(action, Result.MOVED, "somebody has taken the name in the meantime")
+        except SwarmRefused as error:
+            if "is in use" not in error.message:
+                raise
+            return Outcome(action, Result.MOVED, "a deploy has named the alias in the meantime")
+        return Outcome(action, Result.DONE)
+
+    def _value(self, action: SwitchAlias) -> Data | None:
+        """Return the value, once the engine has confirmed that the version has these very bytes."""
+        version = action.version
+        if kept := self._values.get(version.docker_name):
+            if holds(self._swarm, version.files, kept):
+                return kept
+            self._values.forget(version.docker_name)  # another bridge made that generation
+            return None
+        if version.identity.source.is_issued_once:
+            return None
+        fields = kind_of(version.identity.source).read_version(self._vault, version.identity)
+        if fields is None:
+            return None
+        with suppress(ContentRefused):
+            data = render_files(fields, action.content)
+            if holds(self._swarm, version.files, data):
+                return data
+        raise VaultRefused(
+            Reason.ALIAS_OUTDATED,
+            f"Vault and the configuration no longer give the bytes of {version.docker_name}",
+        )
+
+    def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> None:
+        """Change a label, which restarts no task: a rollback to a removed secret fails (I1)."""
+        with suppress(NotFound):
+            raw = self._swarm.service(service_id)
+            labels = {**(raw["Spec"].get("Labels") or {}), WOKEN: f"alias {action.removes[0].id}"}
+            spec = {**raw["Spec"], "Labels": labels}
+            self._swarm.update_service(service_id, raw["Version"]["Index"], spec)
+
+    def _record(self, alias: Alias) -> None:
+        """Note an alias on its version, so that tasks with it still count as that version's."""
+        if alias.version_id is None or alias.is_a_version:
+            return
+        with suppress(NotFound):
+            labels = self._swarm.secret(alias.version_id)["Spec"].get("Labels") or {}
+            former = {**read_former_aliases(labels.get(ALIASED, "")), alias.id: alias.file}
+            newest = dict(list(former.items())[-_FORMER_ALIASES:])
+            write_labels(self._swarm, alias.version_id, {ALIASED: json.dumps(newest)})
+
+    def _replace(self, action: SwitchAlias, data: Data, driver: str) -> None:
+        """Remove all before any is created, so that no deploy gets files of two versions."""
+        version = action.version
+        for alias in action.removes:
+            self._swarm.remove_secret(alias.id)
+        for alias in action.relabels:
+            write_labels(self._swarm, alias.id, {ALIAS_OF: version.id})
+        for file, name in action.creates:
+            labels = alias_labels(version.instance, version.secret, file, version.id)
+            self._swarm.create_secret(name, data[file], labels, driver)

@@ -1,0 +1,84 @@
+"""Lets a rollout end although deploys keep sending its services back to the alias.
+
+A service that has proved the new version stays where the deploy put it. Once the version is good,
+all services leave the alias in one cycle, so that it can be switched before the next deploy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.decide.rollout.records import was_sent_back
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.aliases import Aliases
+from bridge.decide.versions.use import untried_by
+from bridge.model.reasons import Reason, State
+
+
+def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollout]) -> None:
+    """Hold the services that deploys have sent back, or let all leave the alias at once."""
+    on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
+    sent_back = [each for each in on_alias if was_sent_back(each.bindings[name])]
+    if not sent_back:
+        return
+    if _can_switch(name, aliases, on_alias):
+        for rollout in on_alias:
+            _send_alone(rollout, name)
+        return
+    waiting = [each for each in sent_back if _may_stay(each, name, aliases)]
+    others = [rollout for rollout in users if rollout not in waiting]
+    for rollout in waiting:
+        _hold(rollout, name, others)
+
+
+def _is_ready(rollout: ServiceRollout, name: str) -> bool:
+    return any(binding.name == name for binding in rollout.ready)
+
+
+def _can_switch(name: str, aliases: Aliases, on_alias: Sequence[ServiceRollout]) -> bool:
+    if aliases.due is None or aliases.lacking or not aliases.outdated:
+        return False
+    return all(_is_ready(r, name) and r.bindings[name].wanted == aliases.due for r in on_alias)
+
+
+def _send_alone(rollout: ServiceRollout, name: str) -> None:
+    """Exempt an update from ``max_in_flight``; no other secret's change shares that."""
+    rollout.frees_alias = True
+    message = f"waits until the alias of {name} is switched"
+    others = (binding for binding in rollout.ready if binding.name != name)
+    rollout.defer([each.held(Reason.WAITING_FOR_TURN, message, waits=True) for each in others])
+
+
+def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
+    """Return whether the alias is good enough for a service until it is switched."""
+    binding = rollout.bindings[name]
+    wanted = binding.wanted
+    if wanted is None or binding.cannot_wait or binding.leaked or not _is_ready(rollout, name):
+        return False
+    if wanted.good:
+        return wanted == aliases.due and not aliases.lacking
+    return wanted.rolled(rollout.service.id)  # else it has yet to prove the version
+
+
+def _hold(rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]) -> None:
+    binding = rollout.bindings[name]
+    stuck = _stuck(rollout, name, others)
+    message = "a deploy sent it back to the alias; it leaves that together with all others"
+    if stuck:
+        message += f", which waits for {', '.join(stuck)}"
+    reason = Reason.ALIAS_OUTDATED if stuck else Reason.ALIAS_SWITCHING
+    rollout.defer([binding.held(reason, message, waits=not stuck)])
+
+
+def _stuck(rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]) -> list[str]:
+    """Return the names of the services that keep the switch from coming by itself."""
+    states = {each.service.name: each.conditions[name].state for each in others}
+    held = [service for service, state in states.items() if state in (State.HELD, State.DEGRADED)]
+    if held:
+        return sorted(held)
+    if State.ROLLING in states.values() or any(_is_ready(each, name) for each in others):
+        return []
+    binding = rollout.bindings[name]
+    if binding.wanted is None or binding.wanted.good:
+        return []
+    return untried_by(binding.wanted, binding.target.secret, rollout.context.swarm)

@@ -1,0 +1,57 @@
+"""Adds up the time for which a service ran on a version, across rollouts that deploys cut short.
+
+Deploys may come more often than a bake lasts, and no single rollout would then prove a version.
+"""
+
+from __future__ import annotations
+
+from bridge.decide.context import Context
+from bridge.decide.services.progress import LONGEST_GAP
+from bridge.model.cycle.memory import Trial
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
+
+
+def trials_of(context: Context) -> dict[tuple[str, str], Trial]:
+    """Return ``Memory.trials`` as of now."""
+    swarm, before = context.swarm, context.memory.trials
+    keys = dict.fromkeys(before)
+    for service_id, versions in swarm.open_records.items():
+        aliased = (v for v in versions if swarm.aliases_of(v.instance, v.secret))
+        keys |= {(service_id, version.id): None for version in aliased}
+    trials = {}
+    for service_id, version_id in keys:
+        service, version = swarm.service_by_id.get(service_id), swarm.mirror_by_id.get(version_id)
+        if service and version and not (version.good or version.quarantined):
+            trial = before.get((service_id, version_id), Trial(looked=context.now))
+            trials[service_id, version_id] = _continued(trial, service, version, context)
+    return trials
+
+
+def _continued(trial: Trial, service: Service, version: SecretVersion, context: Context) -> Trial:
+    now = context.now
+    if service.torn:
+        return trial
+    if version.id not in service.secret_ids:
+        return Trial(earlier=trial.earlier + trial.current, looked=now)
+    tasks = context.swarm.tasks_by_service.get(service.id, ())
+    runs = any(task.running and version.id in task.secret_ids for task in tasks)
+    gap = min(max(0.0, now - trial.looked), LONGEST_GAP) if runs else 0.0
+    return Trial(earlier=trial.earlier, current=trial.current + gap, looked=now)
+
+
+def trial_of(service: Service, version: SecretVersion, context: Context) -> Trial:
+    """Return the time that counts for a version on a service: none if a task ended on it."""
+    trial = context.memory.trials.get((service.id, version.id))
+    if trial is None or tasks_ended_on(service, version, context.swarm):
+        return Trial(looked=context.now)
+    return trial
+
+
+def tasks_ended_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
+    """Return the tasks that ended by themselves on a version, since the latest ``retry``."""
+    tasks = (t for t in swarm.tasks_by_service.get(service.id, ()) if version.id in t.secret_ids)
+    since = moment(version.failed)
+    return [task for task in tasks if task.ended_by_itself and not task.lost and task.seen > since]

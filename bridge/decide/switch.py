@@ -1,0 +1,246 @@
+"""Switches the aliases of a secret once no spec names them, or says what that waits for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from bridge.decide.context import Context, backoff_of, trying_again
+from bridge.decide.decision import NOTHING, Decision, one_by_one, total
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.step import Services
+from bridge.decide.versions.aliases import Aliases, why_lacking
+from bridge.decide.versions.target import Target
+from bridge.model.configuration.window import opening_of
+from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.alias import Alias, alias_labels
+from bridge.model.stored.requests import pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import Unreadable
+
+
+def switch_aliases(targets: Sequence[Target], services: Services, context: Context) -> Decision:
+    """Return the switches that are due, with a hold for each secret whose aliases are behind."""
+    actions = (action for chain in services.decision.chains for action in chain)
+    updated = {action.service_id for action in actions if isinstance(action, RollService)}
+    decisions = [Decision(notices=tuple(_unmanaged(targets, context)))]
+    for target in targets:
+        aliases = services.aliases.get(target.secret.name)
+        if aliases is None or target.unread:
+            continue
+        decisions.append(Decision(chains=one_by_one(*_adopted(target, context))))
+        if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
+            rollouts = {each.service.id: each for each in services.users[target.secret.name]}
+            switch = _Switch(target, aliases, aliases.due, rollouts, context)
+            decisions.append(switch.decide(updated))
+    return total(decisions)
+
+
+class _Switch:
+    """The aliases of one secret, on their way to a version."""
+
+    def __init__(
+        self,
+        target: Target,
+        aliases: Aliases,
+        version: SecretVersion,
+        rollouts: Mapping[str, ServiceRollout],
+        context: Context,
+    ) -> None:
+        self._target = target
+        self._aliases = aliases
+        self._version = version
+        self._rollouts = rollouts
+        self._context = context
+        self._swarm = context.swarm
+        self._ids = frozenset(alias.id for alias in aliases.outdated)
+
+    def decide(self, updated: set[str]) -> Decision:
+        """Return the switch, or its hold; ``updated`` are the services updated in this cycle."""
+        hold = self._without_value() or self._not_allowed() or self._in_use(updated)
+        if hold is None:
+            aliases = self._aliases
+            return self._switch(self._version, aliases.outdated, aliases.unchanged)
+        return Decision(holds=(hold,), wake=(hold.until,) if hold.until else ()) + self._refill()
+
+    def _without_value(self) -> Hold | None:
+        target, lacking = self._target, self._aliases.lacking
+        if unproven := target.unproven.get(self._version.id):
+            return self._hold(unproven.message, waits=unproven.waits)
+        if lacking and target.secret.leased:
+            return self._hold(f"{lacking}; a new generation follows", waits=target.hold is None)
+        if lacking:
+            return self._hold(lacking, waits=False)
+        needs_vault = self._aliases.missing or self._aliases.outdated
+        document = self._context.vault.at(target.secret.source)
+        if needs_vault and isinstance(document, Unreadable):
+            return self._hold(document.message, waits=document.reason == Reason.LOOKING_AGAIN)
+        return None
+
+    def _not_allowed(self) -> Hold | None:
+        """Obey pauses and windows: the next deploy gives services what the alias holds."""
+        is_first = len(self._target.own) == 1
+        if self._aliases.urgent and (self._version.good or is_first):
+            return None
+        name, context = self._target.secret.name, self._context
+        if pause := pause_of(self._swarm.pauses, name):
+            return Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
+        opening = opening_of(context.rollout.windows, context.now)
+        if opening is None or self._aliases.urgent or self._expires():
+            return None
+        message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
+        return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
+
+    def _expires(self) -> bool:
+        held = self._aliases.held
+        return held is not None and held.id in self._target.urgent
+
+    def _in_use(self, updated: set[str]) -> Hold | None:
+        if not self._ids:
+            return None
+        if self._swarm.blind or self._swarm.torn:
+            return self._hold("the swarm is read again first", waits=not self._swarm.blind)
+        return self._in_a_spec() or self._in_a_previous_spec(updated) or self._in_a_task()
+
+    def _in_a_spec(self) -> Hold | None:
+        if users := services_naming(self._aliases.outdated, self._swarm):
+            held = [service for service in users if not self._moves(service)]
+            return self._hold(f"it is in the spec of {_names(held or users)}", waits=not held)
+        return None
+
+    def _in_a_previous_spec(self, updated: set[str]) -> Hold | None:
+        if busy := [s for s in self._previous_users() if s.id in updated or self._is_busy(s)]:
+            overdue = [service for service in busy if self._is_overdue(service)]
+            message = f"Swarm may roll the update of {_names(overdue or busy)} back to it"
+            return self._hold(message, waits=not overdue)
+        return None
+
+    def _in_a_task(self) -> Hold | None:
+        for alias in self._aliases.outdated:
+            tasks = self._swarm.tasks_by_secret.get(alias.id, ())
+            if tasks and (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
+                # No version would be left to tell that such a task has the former value.
+                waits = not any(task.lost for task in tasks)
+                return self._hold("tasks still have the adopted secret", waits=waits)
+        return None
+
+    def _moves(self, service: Service) -> bool:
+        rollout = self._rollouts.get(service.id)
+        condition = rollout.conditions.get(self._target.secret.name) if rollout else None
+        return condition is not None and condition.state == State.ROLLING
+
+    def _previous_users(self) -> list[Service]:
+        """Return the services whose previous spec names an alias; any update would rerun a job."""
+        services = (service for service in self._swarm.services if not service.reruns)
+        return [service for service in services if self._ids & (service.previous or frozenset())]
+
+    def _is_busy(self, service: Service) -> bool:
+        """Return whether somebody's release would lose its rollback with the previous spec."""
+        rollout = self._rollouts.get(service.id)
+        changes = rollout.status.changes if rollout else ()
+        is_ours = any(each.version == self._version and each.is_intact(service) for each in changes)
+        return service.update in MOVING and not is_ours
+
+    def _is_overdue(self, service: Service) -> bool:
+        rollout = self._rollouts.get(service.id)
+        return rollout is not None and rollout.overdue_at <= self._context.now
+
+    def _refill(self) -> Decision:
+        """Create the aliases that an interrupted switch has removed, to fit those that are left."""
+        held = self._aliases.held
+        if not self._aliases.missing or held is None or held == self._version:
+            return NOTHING
+        if self._target.why_withheld(held) or why_lacking(held, self._target, self._context):
+            return NOTHING
+        return self._switch(held, (), ())
+
+    def _switch(
+        self, version: SecretVersion, outdated: tuple[Alias, ...], unchanged: tuple[Alias, ...]
+    ) -> Decision:
+        secret = self._target.secret
+        created = (*self._aliases.missing, *((alias.file, alias.name) for alias in outdated))
+        names = ", ".join((*(name for _, name in created), *(alias.name for alias in unchanged)))
+        why = f"the alias {names} gets version {version.identity.version}"
+        action = SwitchAlias(
+            secret=secret.name,
+            version=version,
+            content=secret.content,
+            removes=outdated,
+            creates=created,
+            relabels=unchanged,
+            previous_of=tuple(service.id for service in self._previous_users() if outdated),
+            reason=Reason.ALIAS_SWITCHING,
+            why=why,
+        )
+        hold = Hold(secret=secret.name, reason=Reason.ALIAS_SWITCHING, message=why, waits=True)
+        if backoff := backoff_of(action, self._context):
+            hold = trying_again(secret.name, "", backoff)
+        return Decision(chains=((action,),), holds=(hold,))
+
+    def _hold(self, why: str, *, waits: bool) -> Hold:
+        secret, number = self._target.secret, self._version.identity.version
+        names = ", ".join(name for _, name in secret.aliases)
+        return Hold(
+            secret=secret.name,
+            reason=Reason.ALIAS_SWITCHING if waits else Reason.ALIAS_OUTDATED,
+            message=f"the alias {names} does not have v{number} yet: {why}",
+            waits=waits,
+        )
+
+
+def services_naming(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]:
+    """Return the services whose spec names any of some aliases."""
+    users = (service for alias in aliases for service in swarm.services_by_alias.get(alias.id, ()))
+    return list({service.id: service for service in users}.values())
+
+
+def _names(services: Sequence[Service]) -> str:
+    return ", ".join(sorted(service.name for service in services))
+
+
+def _adopted(target: Target, context: Context) -> Iterator[Annotate]:
+    """Make an alias of the adopted version that has its name."""
+    names = {name for _, name in target.secret.aliases}
+    for version in target.own:
+        if version.docker_name in names and version.id not in context.swarm.alias_by_id:
+            put = alias_labels(context.instance, version.secret, "", version.id)
+            why = "it is the alias from now on"
+            yield Annotate.on(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
+
+
+def _unmanaged(targets: Sequence[Target], context: Context) -> Iterator[Hold]:
+    """Warn of fixed names that no rotation reaches."""
+    swarm = context.swarm
+    for target in targets:
+        secret = target.secret
+        own = swarm.aliases_of(context.instance, secret.name)
+        for alias in own:
+            if (alias.file, alias.name) not in secret.aliases:
+                yield _warning(secret.name, _left_behind(alias))
+        for _, name in secret.aliases:
+            holder = swarm.secret_by_lower_name.get(name.lower())
+            ours = {alias.id for alias in own} | {version.id for version in target.own}
+            if holder and holder.id not in ours:
+                yield _warning(secret.name, _taken(secret.name, holder.name, holder.id, context))
+
+
+def _left_behind(alias: Alias) -> str:
+    return (
+        f"{alias.name} is no longer configured as an alias, and keeps its version in use: once no"
+        f" stack names it, `docker secret rm {alias.name}`"
+    )
+
+
+def _taken(secret: str, name: str, secret_id: str, context: Context) -> str:
+    message = f"the Docker secret {name} is not the bridge's alias, and deploys bring its value"
+    if context.swarm.may_be_adopted(secret_id, context.instance):
+        return f"{message}: `vault-bridge adopt {secret}` lets the bridge replace it"
+    return f"{message}: give `alias` another name"
+
+
+def _warning(secret: str, message: str) -> Hold:
+    return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message)

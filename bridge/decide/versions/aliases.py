@@ -1,0 +1,168 @@
+"""Which version should the aliases of a secret hold, and what does it take to get there?"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from bridge.decide.context import Context
+from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import same_content
+from bridge.model.stored.alias import Alias
+from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import Unreadable
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Aliases:
+    """The configured aliases of one secret, one for each file. They all hold one version.
+
+    Attributes:
+        missing: Pairs of a file and a name that no Docker secret has.
+        held: The version that they hold; the oldest one after an interrupted switch.
+        urgent: Whether a deploy fails now, or brings a version that is invalid or set aside.
+        due: The version that they should hold; None if there is none yet.
+        outdated: Those that must be removed and created again for that.
+        unchanged: Those that have its bytes already, and only need another label.
+        lacking: Why the value of ``due`` cannot be had; None if it can, or is not needed.
+    """
+
+    present: tuple[Alias, ...]
+    missing: tuple[tuple[str, str], ...]
+    held: SecretVersion | None
+    urgent: bool
+    due: SecretVersion | None
+    outdated: tuple[Alias, ...] = ()
+    unchanged: tuple[Alias, ...] = ()
+    lacking: str | None = None
+
+
+def aliases_of(target: Target, context: Context) -> Aliases:
+    """Return where the aliases of a secret stand."""
+    swarm, configured = context.swarm, target.secret.aliases
+    own = swarm.aliases_of(context.instance, target.secret.name)
+    present = tuple(alias for alias in own if (alias.file, alias.name) in configured)
+    missing = tuple(
+        pair for pair in configured if pair[1].lower() not in swarm.secret_by_lower_name
+    )
+    held = min(_versions_in(present, swarm), key=by_order, default=None)
+    urgent = bool(missing) or (held is not None and _is_harmful(held, target))
+    due = _due(target, held, context, urgent=urgent)
+    aliases = Aliases(present=present, missing=missing, held=held, urgent=urgent, due=due)
+    return _with_work(aliases, due, target, context) if due else aliases
+
+
+def _with_work(aliases: Aliases, due: SecretVersion, target: Target, context: Context) -> Aliases:
+    outdated, unchanged = [], []
+    for alias in aliases.present:
+        if alias.version_id == due.id:
+            continue
+        if not _has_bytes_of(alias, due, target):
+            outdated.append(alias)
+        elif not alias.is_a_version:
+            unchanged.append(alias)
+    lacking = why_lacking(due, target, context) if aliases.missing or outdated else None
+    return replace(aliases, outdated=tuple(outdated), unchanged=tuple(unchanged), lacking=lacking)
+
+
+def _versions_in(aliases: Sequence[Alias], swarm: SwarmView) -> list[SecretVersion]:
+    versions = (swarm.mirror_by_id.get(alias.version_id or "") for alias in aliases)
+    return [version for version in versions if version]
+
+
+def _is_harmful(version: SecretVersion, target: Target) -> bool:
+    if version.id in target.ended or (version.leased and version.leased.over):
+        return True
+    if version.outlived:
+        return False  # services stay on it too, until a later version is good
+    # The first version fills an alias before any service has tried it.
+    return version.withdrawn or (version.quarantined and not version.good)
+
+
+def _due(
+    target: Target, held: SecretVersion | None, context: Context, *, urgent: bool
+) -> SecretVersion | None:
+    usable = _usable(target, urgent=urgent)
+    proven = next((version for version in usable if version.good), None)
+    if usable and _nobody_can_try(target, context.swarm):
+        proven = usable[0]
+    if urgent:
+        return _at_once(proven, usable, target, context) or held
+    if proven is None:
+        return held
+    if held and held in target.mirrors and proven.order < held.order:
+        return held
+    return proven
+
+
+def _at_once(
+    proven: SecretVersion | None, usable: Sequence[SecretVersion], target: Target, context: Context
+) -> SecretVersion | None:
+    """Return the best version at hand: an unproven one beats no secret, or an ended credential."""
+    if proven is None:
+        choices = list(usable)
+    elif target.secret.leased:
+        choices = [proven, *(version for version in usable if proven.order < version.order)]
+    else:
+        choices = [proven]
+    available = [version for version in choices if not why_lacking(version, target, context)]
+    return next(iter(available or choices), None)
+
+
+def _usable(target: Target, *, urgent: bool) -> list[SecretVersion]:
+    """Return the versions that an alias may be switched to, newest first."""
+    usable = []
+    for version in target.mirrors:
+        if version.withdrawn or version.id in target.ended or target.why_withheld(version):
+            continue
+        # A deploy would give it to the service that it is set aside for.
+        if version.quarantined and not (urgent and version.good):
+            continue
+        usable.append(version)
+    return usable
+
+
+def _nobody_can_try(target: Target, swarm: SwarmView) -> bool:
+    """Return whether no service of a secret has replicas, so that no version becomes good."""
+    listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
+    users = (s for version in target.own for s in swarm.services_by_secret.get(version.id, ()))
+    return not any(service and service.desired_tasks for service in (*listed, *users))
+
+
+def _has_bytes_of(alias: Alias, version: SecretVersion, target: Target) -> bool:
+    held = next((each for each in target.own if each.id == alias.version_id), None)
+    if held is None or alias.file not in held.files or alias.file not in version.files:
+        return False
+    older, newer = sorted((held, version), key=by_order)
+    if older.files[alias.file].id in newer.unchanged:
+        return True
+    return older.id in same_content(newer, [v for v in target.own if v.order < newer.order])
+
+
+def why_lacking(version: SecretVersion, target: Target, context: Context) -> str | None:
+    """Return why the bytes of a version cannot be had: Docker never gives a value back."""
+    secret, name = target.secret, version.docker_name
+    if any(file not in version.files for file, _ in secret.aliases):
+        return f"{name} was made with other files than the configuration has now"
+    if secret.source.is_issued_once:
+        # A command does not see the memory of the bridge that leads.
+        if name in context.memory.values or context.vault.inferred:
+            return None
+        return f"Vault issued {name} only once, and this bridge does not have its value"
+    if version.shape not in ("", secret.content.shape):
+        return f"{name} was made in another format than the configuration has now"
+    document = context.vault.at(secret.source)
+    if secret.leased or isinstance(document, Unreadable) or context.vault.inferred:
+        return None
+    if version.identity not in secret.source.versions(document, context.now):
+        return f"Vault does not have the value of {name}"
+    return None
+
+
+def needs_generation(aliases: Aliases, target: Target) -> bool:
+    """Return whether only a new generation can give the aliases a value."""
+    if aliases.due is None or aliases.lacking is None:
+        return False
+    # A newer one that is on trial may yet bring its value along.
+    return aliases.urgent or [aliases.due] == _usable(target, urgent=False)[:1]
