@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, generations_of
@@ -171,5 +172,6 @@ def _watches(known: Context) -> Mapping[str, Watch]:
             progress = progress_of(service, tasks, trial)
             watches[service.id] = watched(service, progress, before, known.now)
         elif before and before.lost and known.swarm.rolling_to(known.instance, service.id):
-            watches[service.id] = before  # it went back, and why has yet to be judged
+            # It went back, and why has yet to be judged. A retry must not inherit its timeout.
+            watches[service.id] = replace(before, wanted=frozenset())
     return watches

@@ -189,10 +189,10 @@ class Operator:
             )
         wish = self._wish(Do.ROLLBACK, why, to=to, secret=secret)
         version = chosen(own, wish)
-        if version and version.deletion == Deletion.DESTROYED:
-            if not named:
+        if version and version.deletion:
+            if version.deletion == Deletion.DESTROYED and not named:
                 raise WishRefused(destroyed_message(version), hint=destroyed_hint(version))
-            wish = replace(wish, destroyed=True)
+            wish = replace(wish, deletion=version.deletion.value)
         return self._give(name, wish, own, view, way_back(name, wish, own, view))
 
     def retry(self, name: str, why: str) -> str:

@@ -115,7 +115,8 @@ class Reader:
             readable = KvPath("", self._mount, self._below).versions(document, now)
             if goal.wanted not in (Version(each.version, each.created) for each in readable):
                 message = f"v{goal.wanted.version} was deleted in Vault: no further service gets it"
-                return {("", ""): Verdict(Result.HELD, message, "write a new version", inf)}
+                to_do = "write a new version; one that is not destroyed can also be undeleted"
+                return {("", ""): Verdict(Result.HELD, message, to_do, inf)}
             goal = replace(goal, current=_version(document, document.current))
         instances = [each for _, each in found if isinstance(each, Instance)]
         changed = any(changes_a_value(goal, instance) for instance in instances)

@@ -179,7 +179,9 @@ def _withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
     """Leave a service where it is if the version that it should get is withheld (I15)."""
     target, service = binding.target, binding.service
     why = target.why_withheld(wanted)
-    if why is None or wanted.id in service.secret_ids:
+    # A skipped service counts as having the version, though it may lack some of its files.
+    has = {reference.file for reference in service.references_to([wanted.id])}
+    if why is None or (has and has.issuperset(binding.files.needs.values())):
         return None
     references = service.references_to(version.id for version in target.own)
     binding = replace(binding, files=Files(references=references))

@@ -15,7 +15,9 @@ from bridge.model.stored.secret_version import SecretVersion
 def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
     """Report what the spec alone tells of a secret."""
     state, reason, message, files = State.SYNCED, Reason.UP_TO_DATE, "", binding.files
-    if files.changes and not binding.swap:
+    if binding.swap:
+        state, reason = State.ROLLING, Reason.NEW_VERSION  # a hold or the update says more
+    elif files.changes:
         reason, message = Reason.FIELDS_CHANGED, f"{', '.join(files.changes)} with the next roll"
         rollout.notices.append(binding.held(reason, message))
     if files.shared and (files.changes or files.adds) and not binding.hold:

@@ -176,15 +176,17 @@ def _may_return_to(
 ) -> bool:
     if version.declared_unused:
         return False
+    record = current.open_record(service_id)
+    had_it = version.has_baked(service_id) or bool(record and version.id in record.before_ids)
+    failed_elsewhere = set(version.failed_services) - {service_id}
+    if failed_elsewhere and not (version.good or had_it):
+        return False
     deletion = target.deletion_of(version)
     if deletion != Deletion.DELETED:
         return deletion == Deletion.NONE
-    if version in target.mirrors and current.order < version.order:
-        return False
     # People delete a former version to tidy up, and `delete_version_after` does so by itself.
-    record = current.open_record(service_id)
-    is_baseline = record is not None and version.id in record.before_ids
-    return is_baseline or version.has_baked(service_id)
+    is_newer = version in target.mirrors and current.order < version.order
+    return had_it and not is_newer
 
 
 def _first(rules: _Rules, case: _Case, why: str) -> Rollback | None:

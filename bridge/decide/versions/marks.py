@@ -38,18 +38,24 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
         return []  # it rewrites these marks in this cycle
     newest, *older = target.mirrors
     needed = needed_values(newest, older, swarm, now)
-    has_older = any(v.id in swarm.used_ids or v.id in swarm.back_ids for v in older)
-    finished = bool(newest.good) and not (has_older or newest.quarantined)
+    withdrawn = [version for version in older if version.unused and version.id in needed]
+    free = [version for version in _replaced(target, swarm) if version.id not in needed]
+    return [_unused(version, now) for version in (*withdrawn, *free)]
+
+
+def _replaced(target: Target, swarm: SwarmView) -> list[SecretVersion]:
+    """Return the older versions without a mark that the newest one is proven to have replaced."""
+    newest, *older = target.mirrors
+    if newest.quarantined or any(v.id in swarm.used_ids or v.id in swarm.back_ids for v in older):
+        return []
     current = newest.identity, target.current  # after a restore these may be two
-    marks = []
-    for version in older:
-        if version.id in needed:
-            due = bool(version.unused)
-        else:
-            due = finished and _is_news(version, current)
-        if due:
-            marks.append(_unused(version, now))
-    return marks
+    unmarked = [version for version in older if _is_news(version, current)]
+    if newest.good:
+        return unmarked
+    if newest.id in swarm.services_by_secret:
+        return []
+    # A secret without services proves nothing, and follows the other secrets of its path.
+    return [version for version in unmarked if version.identity in swarm.identities_declared_unused]
 
 
 def _is_news(mirror: SecretVersion, in_use: Collection[Identity | None]) -> bool:

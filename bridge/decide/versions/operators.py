@@ -184,10 +184,10 @@ def _rollback(target: Target, wish: OperatorRequest, known: Context) -> tuple[An
             f"{Reason.CREDENTIAL_ENDED}: the credential of generation {wish.to} is over;"
             f" `vault-bridge rotate {to.secret}` makes a new one"
         )
-    if target.deletion_of(to) == Deletion.DESTROYED and not wish.destroyed:
+    if target.deletion_of(to) == Deletion.DESTROYED and wish.deletion != Deletion.DESTROYED:
         return f"{destroyed_message(to)}; {destroyed_hint(to)}"
     why = "an operator rolled back" + (f": {wish.why}" if wish.why else "")
-    notes = list(_allowed(target, to))
+    notes = list(_allowed(target, to, wish))
     notes += [
         _mark(mirror, why, wish, known.now)
         for mirror in target.mirrors
@@ -198,15 +198,16 @@ def _rollback(target: Target, wish: OperatorRequest, known: Context) -> tuple[An
     return tuple(notes)
 
 
-def _allowed(target: Target, version: SecretVersion) -> Iterator[Annotate]:
+def _allowed(
+    target: Target, version: SecretVersion, request: OperatorRequest
+) -> Iterator[Annotate]:
     """Let services have a withheld version that an operator chose (I15)."""
     if withheld := target.why_withheld(version):
-        deletion = target.deletions.get(version.id)
         yield Annotate.on(
             version,
             reason=Reason.SUPERSEDED,
             why=f"an operator chose it, although {withheld}",
-            put={ALLOWED: deletion.value} if deletion else {},
+            put={ALLOWED: request.deletion} if request.deletion else {},
             drop=frozenset({UNUSED, RETIRED}),
         )
 

@@ -10,7 +10,10 @@ from collections.abc import Iterator, Sequence
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
+
+RECOVERED = 60.0
+"""Seconds without a further failure after which a crash loop is over."""
 
 
 def needed_values(
@@ -30,6 +33,11 @@ def needed_values(
 def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
     # This includes tasks on a node that is down, rollback targets, and other secrets of the path.
     if version.identity in swarm.identities_in_use:
+        return True
+    # Another secret of the path may still be on an earlier version that had the same value.
+    identity = version.identity
+    same_value = range(version.since.version, identity.version) if version.since else ()
+    if any((identity.source, number) in swarm.numbers_in_use for number in same_value):
         return True
     # A skipped service may keep a file for ever; that counts once the newest version replaces it.
     kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
@@ -64,17 +72,26 @@ def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Ite
                 yield task
 
 
+def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+    """Return whether a slot fails again and again on a version, even if its task is up just now."""
+    failures = recent_failures(version, swarm, now)
+    slots = grouped(((task.service_id, task.place), task.seen) for task in failures)
+    return any(len(times) > 1 and now - max(times) < RECOVERED for times in slots.values())
+
+
 def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
     """Return whether a version may be why a task failed.
 
-    Not one that was good, if the task had another version too that was not, that is set aside, or
-    that was pruned since.
+    Not if the task had another version too that its service had yet to prove, that is set aside,
+    or that was pruned since.
     """
     others = task.secret_ids - {newest.id}
     if newest.id not in task.secret_ids or not others <= swarm.secret_by_id.keys():
         return False
-    versions = (swarm.mirror_by_id.get(id_) for id_ in others)
-    return not any(other and (other.quarantined or not other.good) for other in versions)
+    for other in filter(None, map(swarm.mirror_by_id.get, others)):
+        if other.quarantined or not (other.good or other.has_baked(task.service_id)):
+            return False
+    return True
 
 
 def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> list[str]:
@@ -84,7 +101,7 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
     one login, so any of them proves it.
     """
     takes: dict[str, set[str]] = {}
-    tried: set[str] = set()
+    tried = _proved_earlier(version, swarm)
     for service, files in _takers(version, swarm):
         takes[service.name] = files
         if has_run_on(service, version, swarm):
@@ -96,6 +113,15 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
     if version.leased and tried:
         return []
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
+
+
+def _proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
+    """Return the files that have the bytes of a good version's, which their dates tell."""
+    if version.dated is None:
+        return set()
+    own = swarm.mirrors_of(version.instance, version.secret)
+    proved = {pair for other in own if other.good for pair in other.content_dates.files.items()}
+    return {file for file, date in version.dated.files.items() if (file, date) in proved}
 
 
 def _takers(version: SecretVersion, swarm: SwarmView) -> Iterator[tuple[Service, set[str]]]:

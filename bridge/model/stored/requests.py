@@ -49,8 +49,7 @@ class OperatorRequest:
         first: For ``rotate``: whether it ends before services are rolled, and not after.
         secret: For ``rollback``: name of the Docker secret to go back to, where there are several
             copies of the version.
-        destroyed: For ``rollback``: whether the operator named the version, and was warned that it
-            is destroyed in Vault.
+        deletion: For ``rollback``: the deletion of the version that the operator was warned of.
         shape: For ``resync``: the shape in the configuration of the command, see
             ``Content.shape``.
         by: The account that ran the command, by its own word; empty where it is not known.
@@ -67,7 +66,7 @@ class OperatorRequest:
     at_once: bool = False
     first: bool = False
     secret: str = ""
-    destroyed: bool = False
+    deletion: str = ""
     shape: str = ""
     by: str = ""
     adopts: tuple[Adopted, ...] = ()
@@ -101,7 +100,7 @@ class OperatorRequest:
         raw = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
         more = {"refused": self.refused, "at_once": self.at_once, "first": self.first}
         more |= {"secret": self.secret, "shape": self.shape, "by": self.by}
-        more |= {"destroyed": self.destroyed}
+        more |= {"deletion": self.deletion}
         more |= {"adopts": [adopted.write() for adopted in self.adopts]}
         more |= {"then": [wish.write() for wish in self.then]}
         return json.dumps({**raw, **{key: value for key, value in more.items() if value}})
@@ -121,7 +120,7 @@ class OperatorRequest:
                 at_once=bool(raw.get("at_once")),
                 first=bool(raw.get("first")),
                 secret=str(raw.get("secret", "")),
-                destroyed=bool(raw.get("destroyed")),
+                deletion=str(raw.get("deletion", "")),
                 shape=str(raw.get("shape", "")),
                 by=str(raw.get("by", "")),
                 adopts=tuple(map(Adopted.read, raw.get("adopts", ()))),

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.marks import OF
@@ -41,10 +42,21 @@ def _named_files(view: SwarmView) -> frozenset[str]:
     named = set(view.used_ids)
     for service in view.services:
         named.update(service.previous or ())
+    named.update(reference["SecretID"] for reference in _baselines(view))
+    return frozenset(named)
+
+
+def _baselines(view: SwarmView) -> Iterator[Mapping[str, Any]]:
+    """Yield the recorded references that a rollback may restore; none follows a good version."""
     for version in view.mirrors:
         for record in version.records.values():
-            named.update(reference["SecretID"] for reference in record.before)
-    return frozenset(named)
+            if not record.done or (record.before and not _is_proved_since(version, view)):
+                yield from record.before
+
+
+def _is_proved_since(version: SecretVersion, view: SwarmView) -> bool:
+    own = view.mirrors_of(version.instance, version.secret)
+    return any(other.good and version.order <= other.order for other in own)
 
 
 class _Owners:
@@ -86,8 +98,7 @@ class _Owners:
         uses = {(service.id, service.secret_ids) for service in view.services}
         uses |= {(task.service_id, task.secret_ids) for task in view.tasks if task.unfinished}
         pairs = [pair for use in uses for pair in self._versions(*use).items()]
-        records = (record for mirror in view.mirrors for record in mirror.records.values())
-        pairs += [(ref["SecretID"], ref[OF]) for r in records for ref in r.before if OF in ref]
+        pairs += [(ref["SecretID"], ref[OF]) for ref in _baselines(view) if OF in ref]
         for docker_id, version_id in pairs:
             if self._own_id(docker_id) != version_id:
                 yield self._original.get(docker_id, docker_id)

@@ -357,6 +357,16 @@ class SwarmView:
         return frozenset(found)
 
     @cached_property
+    def numbers_in_use(self) -> frozenset[tuple[Source, int]]:
+        """The source and number of each of ``identities_in_use``."""
+        return frozenset((each.source, each.version) for each in self.identities_in_use)
+
+    @cached_property
+    def identities_declared_unused(self) -> frozenset[Identity]:
+        """The versions that some secret of their path has declared unused."""
+        return frozenset(version.identity for version in self.mirrors if version.unused)
+
+    @cached_property
     def needed_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that must not be removed (I1).
 

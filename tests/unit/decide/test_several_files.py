@@ -400,3 +400,61 @@ def test_a_version_knows_the_rotation_that_brought_its_content(unseen, last, sin
         shop.write(password=last)
         found = shop.look().mirrors_of("default", "db")[0].since
         assert (found.version, found.rotated) == since
+
+
+def test_a_file_that_has_not_changed_needs_no_new_proof():
+    shop = two_services("user", "password")
+    shop.desired = replace(shop.desired, rollout=Rollout(bake=1.0))
+    shop.swarm.edit(shop.web, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
+    shop.write(password="p2")
+    assert shop.former_value == "unused"
+
+
+def test_a_service_without_replicas_keeps_no_version_that_it_had_skipped():
+    shop = two_services("user", "password")
+    shop.write(ca="c2")
+    shop.swarm.edit(shop.web, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
+    services = tuple(Mapping(name, (FileFields("f", file="password"),)) for name in ("api", "web"))
+    secret = replace(shop.desired.secrets[0], services=services)
+    shop.desired = replace(shop.desired, secrets=(secret,))
+    for password in ("p2", "p3"):
+        shop.write(password=password, user=password)
+        assert shop.former_value == "unused"
+
+
+def test_a_skipped_service_gets_no_further_file_of_a_destroyed_version():
+    shop = two_services("user", "password")
+    operator = Operator(shop.swarm, shop.desired, clock=shop.clock)
+    operator.pause("db", "")
+    shop.write(password="p2")
+    shop.vault.destroy("db", 2)
+    secret = replace(shop.desired.secrets[0], services=(Mapping("web", (FileFields(),)),))
+    shop.desired = replace(shop.desired, secrets=(secret,))
+    operator.resume("db", "")
+    shop.cycles_come_to_rest()
+    assert "db_password_v2" not in repr(shop.swarm.services())
+
+
+def with_a_second_secret(*services):
+    shop = Shop()
+    mappings = tuple(Mapping(name, (FileFields(),)) for name in services)
+    second = replace(shop.desired.secrets[0], name="dsn", services=mappings)
+    shop.desired = replace(shop.desired, secrets=(*shop.desired.secrets, second))
+    for name in services:
+        shop.swarm.deploy(name, 1, "rollback")
+    shop.write()
+    return shop
+
+
+def test_a_secret_without_services_retires_what_another_of_its_path_has():
+    shop = with_a_second_secret()
+    shop.write(password="p2")
+    assert [condition.unused for condition in shop.plan.conditions] == [(1,), (1,)]
+
+
+def test_no_version_is_unused_whose_value_another_secret_has_from_an_earlier_one():
+    shop = with_a_second_secret("web")
+    Operator(shop.swarm, shop.desired, clock=shop.clock).pause("dsn", "")
+    shop.write(ca="c2")
+    shop.write(password="p2")
+    assert shop.plan.conditions[0].unused == ()

@@ -172,7 +172,7 @@ def test_a_new_service_that_fails_on_the_good_version_does_not_get_the_retired_o
 
 @pytest.mark.parametrize("warned", [False, True])
 def test_an_operator_who_was_warned_may_roll_back_to_a_destroyed_version(warned):
-    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1, destroyed=warned)
+    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1, deletion="destroyed" * warned)
     request = OperatorRequest.read(request.write())
     first = GOOD | {UNUSED: BORN, DELETION: "destroyed"}
     found = plan(vault(2, v1=DESTROYED), first, GOOD, on="db_v2", wishes={"db": request})
