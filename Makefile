@@ -85,11 +85,18 @@ house: $(STAMP) ## Check the complexity of the code, and the branch coverage of 
 test-delivery: $(STAMP) ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run
 	$(PYTEST) -m "delivery and not acceptance"
 
-backends: $(STAMP)
+MOTO := build/moto
+$(MOTO)/.installed: requirements/moto.txt
+	@echo "Installing moto, a mock of AWS, in $(MOTO) ..."
+	@$(PYTHON) -m venv $(MOTO)
+	@$(MOTO)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r $<
+	@touch $@
+
+backends: $(STAMP) $(MOTO)/.installed
 	@sh tests/support/packages.sh backends
 
-# On both servers: only HashiCorp Vault has the LDAP engine built in.
-test-backends: backends ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP and nginx, which it installs
+# On both servers: only HashiCorp Vault has the LDAP and AWS engines built in.
+test-backends: backends ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP, nginx, Java and a mock of AWS, which it installs
 	$(PYTEST) -m backends tests/backends
 	@$(MAKE) --no-print-directory test-vault ON_VAULT="-m backends tests/backends"
 
@@ -147,6 +154,8 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 		--upgrade --group pyproject.toml:image -o requirements/image.txt
 	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
 		--upgrade --group pyproject.toml:site -o requirements/site.txt
+	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
+		--upgrade --group pyproject.toml:moto -o requirements/moto.txt
 
 # BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
 BASE ?= python:3.13-slim

@@ -31,7 +31,7 @@ def checks_with(content: bytes, name: str) -> Callable[[str, str], str]:
         name: Name of the file.
 
     Raises:
-        BadPublicKey: There is no key, or ``cryptography`` is not installed.
+        BadPublicKey: There is no key.
     """
     keys = _keys(content, name)
 
@@ -47,16 +47,9 @@ def checks_with(content: bytes, name: str) -> Callable[[str, str], str]:
 
 
 def _keys(content: bytes, name: str) -> list[PublicKeyTypes]:
-    try:
-        from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - an extra
-        from cryptography.hazmat.primitives.serialization import (  # noqa: PLC0415
-            load_pem_public_key,
-        )
-    except ImportError:
-        raise BadPublicKey(
-            "verifying without Vault needs the package `cryptography`",
-            hint="install `vault-swarm-bridge[evidence]`, or leave `--public-key` out",
-        ) from None
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - it is slow
+    from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415
+
     content = _from_vault(content)
     try:
         if _END in content:

@@ -35,6 +35,7 @@ if [ "${1:-}" = backends ]; then
 	need rabbitmq-server rabbitmq-server
 	need slapd slapd
 	need nginx nginx-light
+	need javac default-jdk-headless
 fi
 [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || missing="$missing busybox-static"
 "${PYTHON:-python3}" -c 'import ensurepip, venv' 2>/dev/null || missing="$missing python3-venv"

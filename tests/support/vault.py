@@ -198,6 +198,7 @@ class VaultServer(VaultApi):
     def start(self) -> None:
         """Start and unseal it; the first time it is initialized."""
         environ = {"HOME": str(self.folder), "PATH": os.environ["PATH"], **RARELY_COLLECTED}
+        environ["AWS_EC2_METADATA_DISABLED"] = "true"  # its AWS engine would ask that service
         command = [str(vault_binary()), "server", f"-config={self.folder / 'server.hcl'}"]
         self._server = Server(command, self.folder / "log", environ)
         self._server.wait_until(self._answers)
