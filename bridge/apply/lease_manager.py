@@ -198,7 +198,7 @@ class LeaseManager:
             # Nobody could keep or end it, and the next cycle would have another one made.
             raise ValueError(f"a credential of {action.source} whose labels make it no generation")
         try:
-            data = render_files(made.fields, action.content)
+            data = render_files(made.fields, action.content, made.files)
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
         if refusal := _failed_before_use(action, made):

@@ -281,9 +281,13 @@ _NO_LEASE = LeaseRules()
 def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) -> DesiredSecret:
     namespace = document.vault.namespace or ""
     kind, section = origin_of(secret, kinds.KINDS)
-    content = _content(secret, secret, **kind.parts(section, namespace))
+    at, parts = partial(in_folder, folder), kind.parts(section, namespace)
+    content = _content(secret, secret, password_file=at(secret.password_file), **parts)
     if secret.files:
-        files = tuple((key, _content(f, secret, field=f.field)) for key, f in secret.files.items())
+        files = tuple(
+            (key, _content(f, secret, field=f.field, password_file=at(f.password_file)))
+            for key, f in secret.files.items()
+        )
         content = replace(content, format=Format.FILES, files=files)
     return DesiredSecret(
         name=name,

@@ -328,11 +328,34 @@ def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
 
 
 def _beside_files(name: str, secret: Mapping[str, Any]) -> Mistakes:
-    of_one_file = (*_PER_FILE, "stack_keys", "adopt_names")
+    of_one_file = (*_PER_FILE, "password_file", "stack_keys", "adopt_names")
     keys: list[tuple[str, ...]] = [(key,) for key in of_one_file if key in secret]
     keys += [("kv", "field")] if "field" in mapping(secret.get("kv")) else []
     for key in keys:
         yield ("secrets", name, *key), "each of the `files` has its own: move this there"
+
+
+def _keystores(data: Mapping[str, Any]) -> Mistakes:
+    for name, secret in mapping(data.get("secrets")).items():
+        files = {("files", file): given for file, given in files_in(secret).items()}
+        for at, given in files.items() or [((), secret)]:
+            for key, message in _of_keystore(mapping(given), mapping(secret)):
+                yield ("secrets", name, *at, key), message
+
+
+def _of_keystore(file: Mapping[str, Any], secret: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    if file.get("format") != "pkcs12":
+        if "password_file" in file:
+            yield "password_file", "it is for `format: pkcs12`: leave this out"
+        return
+    if "pki" not in secret:
+        yield "format", "`pkcs12` is for `pki`; a keystore in KV takes `decode: base64`"
+    elif "password_file" not in file:
+        yield "format", "`pkcs12` needs `password_file` beside it"
+    if "template_driver" in secret:
+        yield "format", "Docker cannot expand a keystore: leave `template_driver` out"
+    if "trailing_newline" in file:
+        yield "trailing_newline", "a keystore is not text: leave this out"
 
 
 def _former_names(data: Mapping[str, Any]) -> Mistakes:
@@ -409,6 +432,7 @@ _RULES = (
     mistakes_in_files,
     _aliases,
     _former_names,
+    _keystores,
     _trees,
     _lease_rules,
     _ages,

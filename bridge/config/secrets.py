@@ -210,7 +210,9 @@ class File(Model):
     """The one field to take."""
     template: Text | None = None
     """As for a secret."""
-    format: Literal["raw", "json", "dotenv"] | None = None
+    format: Literal["raw", "json", "dotenv", "pkcs12"] | None = None
+    """As for a secret."""
+    password_file: Text | None = None
     """As for a secret."""
     decode: Literal["base64", "base64url"] | None = None
     """As for a secret."""
@@ -236,8 +238,11 @@ class Secret(Model):
     precheck: Precheckable | None = None
     """For `database` and `static`: the database that each new credential has to log in to before a
     service gets it, as in `postgresql://db.example.net:5432/shop`."""
-    format: Literal["raw", "json", "dotenv"] | None = None
-    """`raw` takes one field as it is and is the default; `json` and `dotenv` take all fields."""
+    format: Literal["raw", "json", "dotenv", "pkcs12"] | None = None
+    """`raw` takes one field as it is and is the default; `json` and `dotenv` take all fields;
+    `pkcs12` makes a keystore of a certificate from `pki`."""
+    password_file: Text | None = None
+    """For `pkcs12`: a file with the keystore's password, which is read for each certificate."""
     template: Text | None = None
     """A jinja2 template in place of a format: every field by its name, or as `fields["tls.crt"]`;
     `urlencode` for URLs, `b64encode` and `b64decode` for base64."""

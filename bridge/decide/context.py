@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.model.configuration.desired import Desired, Rollout
-from bridge.model.cycle.actions import Action, Chain, action_key
+from bridge.model.cycle.actions import Action, Chain, MintGeneration, action_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
@@ -79,6 +79,8 @@ class Context:
 def backoff_of(action: Action, known: Context) -> Backoff | None:
     """Return what an earlier failure of an action makes it wait for; None where nothing does."""
     backoff = known.memory.backoffs.get(action_key(action))
+    if backoff and isinstance(action, MintGeneration) and action.issuer != backoff.issuer:
+        return None  # the failure was the former issuer's
     return backoff if backoff and backoff.until > known.now else None
 
 

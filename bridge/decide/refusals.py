@@ -14,7 +14,7 @@ from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, concerns
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -55,6 +55,8 @@ def _refused(names: frozenset[str], memory: Memory) -> dict[str, Refusal]:
     for backoff in memory.backoffs.values():
         if backoff.passes and backoff.tries < OFTEN:
             continue
+        if backoff.reason == Reason.REVOCATION_FAILED:
+            continue  # it is final, and noted on the version instead of being tried again
         services = (backoff.service,) if backoff.service else ()
         for name in names & set(backoff.secrets):
             known = found.get(name)

@@ -144,6 +144,7 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
         unknown=unknown,
         secrets=secrets,
         service=service,
+        issuer=outcome.action.issuer if isinstance(outcome.action, MintGeneration) else "",
     )
 
 

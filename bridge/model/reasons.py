@@ -91,6 +91,8 @@ class Reason(StrEnum):
     ROLE_MISSING = "RoleMissing"
     PRECHECK_FAILED = "PrecheckFailed"
     CUSTODY_REFUSED = "CustodyRefused"
+    CERTIFICATE_INVALID = "CertificateInvalid"
+    CREDENTIAL_SPLIT = "CredentialSplit"
 
     # Content
     FIELD_MISSING = "FieldMissing"

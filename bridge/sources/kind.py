@@ -43,6 +43,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from bridge.keys.base import Model
 from bridge.model.configuration.desired import Desired
+from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding
 from bridge.model.stored.leased import Leased
@@ -80,12 +81,14 @@ class NewCredential:
             accessor both or neither. If one is missing, the credential is ended at once, since
             nobody could keep or end it later.
         let_go: Ends it, if its Docker secret could not be created.
+        files: The files that only its kind can make, by name.
     """
 
     fields: Mapping[str, Any] = field(repr=False)
     created: str
     labels: Mapping[str, str] = field(repr=False)
     let_go: Callable[[], object] = lambda: None
+    files: Mapping[str, Concealed] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,6 +75,7 @@ def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pk
     assert {str(name.value) for name in names} == {"www.shop.test", "api.shop.test", "127.0.0.1"}
     (shown,) = lab.status()["tls"]["leases"]
     assert shown["kind"] == "certificate"
+    assert "\\n" not in lab.cli("status", lab.name("tls"))
     assert int(shown["serial"].replace(":", ""), 16) == first.serial_number
     assert shown["lease_ends"] == f"{first.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}"
 
@@ -123,6 +124,7 @@ def test_a_mistake_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> Non
         "issuer": (_section(f"{pki}-empty"), "no default issuer"),
         "leased": (_section(pki, role="leased"), "generate_lease=false"),
         "fixed": (_section(pki, role="fixed"), "a new one gains nothing"),
+        "name": (_section(pki, common_name="other.test"), "does not allow other.test"),
         "long": (_section(pki, ttl="60h"), "give the role a new issuer, or lower `ttl`"),
     }
     issued = {
@@ -132,7 +134,6 @@ def test_a_mistake_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> Non
     for name, (section, _) in (held | issued).items():
         lab.issued(name, {}, pki=section, format="json")
     lab.issued("key", {}, pki=_section(pki), template="{{ private_key }}")
-    lab.issued("name", {}, pki=_section(pki, common_name="other.test"), format="json")
     grant(lab)
     found = lab.json("check", code=3)["findings"]
     errors = {f["where"]: f["message"] for f in found if f["level"] == "error"}

@@ -15,6 +15,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, due_of
 from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.replacing import with_company, with_mint
+from bridge.decide.credentials.split import split_credentials
 from bridge.decide.credentials.stage import Generation, Stage, forced_from, generation_of
 from bridge.decide.credentials.usable import with_generations, with_kv_leases
 from bridge.decide.decision import Decision, total
@@ -128,7 +129,11 @@ def look_after_leases(
     decision = _one_at_a_time(total(decisions), known.swarm)
     opening = opening_of(known.rollout.windows, known.now)
     decision += Decision(
-        holds=(*_unreadable_requests(known), *_refused_ends(decision, known)),
+        holds=(
+            *_unreadable_requests(known),
+            *_refused_ends(decision, known),
+            *split_credentials(known.desired),
+        ),
         wake=() if opening is None else (opening,),
     )
     return Credentials(decision, conditions)

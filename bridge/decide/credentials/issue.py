@@ -16,7 +16,13 @@ from bridge.model.stored.leased import Leased
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import moment, timestamp
-from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument
+from bridge.model.versions.documents import (
+    NEVER_ROTATED,
+    Document,
+    IssuerDocument,
+    StaticDocument,
+    Unreadable,
+)
 from bridge.model.versions.labels import SHAPE, TRIES, VANISHED
 
 VANISHED_WITHIN = 3600.0
@@ -68,7 +74,12 @@ def mint(
         rotate=rotate,
         precheck=secret.precheck,
         untried=bool(found) and not any(lasts(generation, known) for generation in found),
+        issuer=_issuer(document),
     )
+
+
+def _issuer(document: Document | Unreadable | None) -> str:
+    return f"{document.issuer} {document.expires}" if isinstance(document, IssuerDocument) else ""
 
 
 def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:

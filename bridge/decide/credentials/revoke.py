@@ -15,7 +15,7 @@ from bridge.decide.credentials.usable import failed, is_suspect, rolled_back
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, Chain, Tend, TendGeneration
+from bridge.model.cycle.actions import Annotate, Chain, Tend, TendGeneration, action_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import END_FIRST
@@ -24,7 +24,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import Life
-from bridge.model.versions.labels import ENDED
+from bridge.model.versions.labels import ENDED, UNREVOCABLE
 from bridge.model.versions.source import Ending
 
 SLACK = 2.0
@@ -249,8 +249,7 @@ def end_of(
         return Need("it is looked up again")
     if lease is None:
         return clear_up(found, known.now, ends=not frozen)
-    if not revoke:
-        why = "nothing uses it, and `revoke` is not set"
+    if why := _why_left_valid(mirror, revoke=revoke):
         return Need("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not mirror.identity.source.has_lease:
         return _after_grace(mirror, absent, rules, known, frozen=frozen)
@@ -270,6 +269,12 @@ def end_of(
         ending=lease.ends <= known.now + SOON,
     )
     return Need("its credential expires", lease.ends, decision=decision)
+
+
+def _why_left_valid(mirror: SecretVersion, *, revoke: bool) -> str | None:
+    if mirror.leased and mirror.leased.unrevocable:
+        return "Vault has not stored it, and cannot revoke it"
+    return None if revoke else "nothing uses it, and `revoke` is not set"
 
 
 def _after_grace(
@@ -293,8 +298,14 @@ def _after_grace(
         why = "nothing uses its password any more"
     why = _wanted_first(mirror, known.swarm) or why
     end = tending(mirror, step, Reason.RETIRING, why, absent=absent, even_used=first)
+    failure = known.memory.backoffs.get(action_key(end))
+    if failure and failure.reason == Reason.REVOCATION_FAILED:
+        put = {UNREVOCABLE: timestamp(now)}
+        note = Annotate.on(mirror, reason=failure.reason, why=failure.message, put=put)
+        return Need("it expires", decision=Decision(chains=one_by_one(note), ending=True))
     due = now >= at and not frozen
-    decision = Decision(chains=one_by_one(end if due else None), wake=(at,), ending=True)
+    ending = failure is None or failure.passes  # else it is held until somebody acts
+    decision = Decision(chains=one_by_one(end if due else None), wake=(at,), ending=ending)
     return Need(following, max(at, now), decision=decision)
 
 

@@ -11,7 +11,7 @@ from bridge.model.cycle.actions import Tend, TendGeneration, action_key
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import instant
+from bridge.model.text.times import instant, moment, timestamp
 from bridge.model.versions.documents import (
     CredentialState,
     Document,
@@ -51,7 +51,7 @@ class Generation:
         unknown: Why it could not be looked at.
         trouble: Why Vault does not renew its lease; empty where it does.
         ready_at: When its credential begins to work; None once it does.
-        outdated, final: As in ``CredentialState``.
+        outdated, final, rejected: As in ``CredentialState``.
     """
 
     mirror: SecretVersion
@@ -67,6 +67,7 @@ class Generation:
     ready_at: float | None = None
     outdated: str = ""
     final: str = ""
+    rejected: str = ""
 
     @property
     def live(self) -> bool:
@@ -176,6 +177,7 @@ def _without_lease(mirror: SecretVersion, leased: Leased, known: Context) -> Gen
         unknown=state.unknown,
         outdated=state.outdated,
         final=state.final,
+        rejected=state.rejected,
     )
     if leased.retiring:
         return replace(found, stage=Stage.RETIRING)
@@ -202,6 +204,8 @@ def _state_of(mirror: SecretVersion, known: Context) -> CredentialState:
     found = _looked_up(mirror, known.vault.generations.get(mirror.id))
     if found.lease_gone or (state.life and state.life.ends <= now):
         return CredentialState(None, state.hard_end, over=True)
+    if state.hard_end is not None and state.hard_end <= now:
+        state = replace(state, rejected=f"its chain expired at {timestamp(state.hard_end)}")
     return replace(state, unknown=state.unknown or found.unknown)
 
 
@@ -223,6 +227,8 @@ def has_expired(mirror: SecretVersion, known: Context) -> bool:
     view, memory = known.vault.generations.get(mirror.id), known.memory
     ends = view.lease.ends if view and isinstance(view.lease, Life) else None
     ends = memory.lease_ends.get(mirror.id) if ends is None else ends
+    if mirror.leased and mirror.leased.expires:
+        ends = moment(mirror.leased.expires)  # known even if no look found the certificate valid
     return ends is not None and ends <= memory.vanished.get(mirror.id, known.now)
 
 

@@ -37,7 +37,7 @@ def _with_stages(target: Target, found: Sequence[Generation]) -> Target:
         unproven={
             g.mirror.id: _unproven(g)
             for g in found
-            if not g.over and (g.stage != Stage.ALIVE or g.ready_at)
+            if not g.over and (g.stage != Stage.ALIVE or g.ready_at or g.rejected)
         },
         destroyed=target.destroyed | ended,
     )
@@ -88,6 +88,9 @@ def _unproven(found: Generation) -> Hold:
         return Hold(
             secret=mirror.secret, reason=Reason.CUSTODY_PROVISIONAL, message=message, waits=True
         )
+    if found.rejected:
+        message = f"clients refuse {mirror.docker_name}: {found.rejected}"
+        return Hold(secret=mirror.secret, reason=Reason.CERTIFICATE_INVALID, message=message)
     if found.ready_at:
         message = f"{mirror.docker_name} is ready at {timestamp(found.ready_at)} (`ready_after`)"
         reason, until = Reason.SETTLING, found.ready_at

@@ -63,6 +63,7 @@ class Format(StrEnum):
     DOTENV = "dotenv"
     TEMPLATE = "template"
     FILES = "files"
+    PKCS12 = "pkcs12"
 
 
 class Decode(StrEnum):
@@ -108,6 +109,7 @@ class Content:
         template_driver: Driver with which the engine expands the value for each task; empty where
             it does not.
         files: For ``files``: the name and the content of each.
+        password_file: For ``pkcs12``: the file with the password of the keystore.
     """
 
     format: Format
@@ -118,6 +120,7 @@ class Content:
     lease: KvLease | None = None
     template_driver: str = ""
     files: tuple[tuple[str, Content], ...] = ()
+    password_file: str = ""
 
     @property
     def by_file(self) -> dict[str, Content]:
@@ -417,6 +420,15 @@ class Retain:
     min_age: float = 86400.0
 
 
+_UNSET_FOR_CERTIFICATES = (
+    ", uri_sans=()",
+    ", exclude_cn_from_sans=False",
+    ", private_key_format=''",
+    ", issuer_ref=''",
+    ", password_file=''",
+)
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Desired:
     """The desired state: what one bridge is asked to bring about.
@@ -467,6 +479,7 @@ class Desired:
             ", skips_unchanged=False",
             ", aliases=()",
             ", alias=False",
+            *_UNSET_FOR_CERTIFICATES,
         ):
             text = text.replace(absent, "")
         return hashlib.sha256(text.encode()).hexdigest()[:32]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
@@ -33,6 +34,19 @@ def text_of(fields: Mapping[str, Any], name: str) -> str:
             " write it as a string in Vault or use `format: json`",
         )
     return value
+
+
+def all_as_text(fields: Mapping[str, Any]) -> dict[str, str]:
+    """Return the fields with null as empty text, and any other value that is no text as JSON."""
+    return {name: _as_text(value) for name, value in fields.items()}
+
+
+def _as_text(value: object) -> str:
+    if value is None:
+        return ""
+    if isinstance(value, str):
+        return value
+    return json.dumps(value, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
 
 
 def _kind(value: object) -> str:

@@ -9,7 +9,7 @@ from typing import Any, NoReturn, assert_never
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
-from bridge.model.content.fields import from_base64, text_of
+from bridge.model.content.fields import all_as_text, from_base64, text_of
 from bridge.model.reasons import Reason
 
 MAX_BYTES = 511_999
@@ -41,17 +41,46 @@ class Concealed:
         return self
 
 
-def render_files(fields: Mapping[str, Any], content: Content) -> dict[str, Concealed]:
-    """Return the value of each Docker secret of a version, by file; raises as ``render`` does."""
+def render_files(
+    fields: Mapping[str, Any], content: Content, issued: Mapping[str, Concealed] | None = None
+) -> dict[str, Concealed]:
+    """Return the value of each Docker secret of a version, by file; raises as ``render`` does.
+
+    Args:
+        issued: For an engine's answer: the files that its kind has made itself, if any. Nobody can
+            rewrite such an answer, so its other values are taken as text too.
+    """
     found = {}
     for file, each in content.by_file.items():
+        as_text = issued is not None and each.format in (Format.RAW, Format.DOTENV)
         try:
-            found[file] = render(fields, each)
+            if issued and file in issued:
+                found[file] = issued[file]
+            else:
+                found[file] = render(all_as_text(fields) if as_text else fields, each)
         except ContentRefused as error:
             if not file:
                 raise
             raise ContentRefused(error.reason, f"file {file}: {error.message}") from None
     return found
+
+
+def fields_used(content: Content) -> frozenset[str] | None:
+    """Return the names of the fields in the files of a version; None if those may have all."""
+    used: set[str] = set()
+    for each in content.by_file.values():
+        if each.field is not None:
+            used.add(each.field)
+        elif each.template is not None:
+            from bridge.model.content.template import fields_in  # noqa: PLC0415 - as below
+
+            named = fields_in(each.template)
+            if named is None:
+                return None
+            used |= named
+        else:
+            return None
+    return frozenset(used)
 
 
 def render(fields: Mapping[str, Any], content: Content) -> Concealed:
@@ -81,6 +110,8 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             from bridge.model.content.template import fill  # noqa: PLC0415
 
             data = _encoded(fill(content.template or "", fields))
+        case Format.PKCS12:
+            raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "only `pki` makes a keystore")
         case Format.FILES:
             raise ValueError("each of several files is rendered by itself")
         case _:

@@ -160,6 +160,14 @@ def _compiled(template: str) -> tuple[_Names, jinja2.Template]:
         raise OverBudget("a number has too many digits") from None
 
 
+@lru_cache(maxsize=1024)
+def fields_in(template: str) -> frozenset[str] | None:
+    """Return the fields that a valid template names; None if it may reach others too."""
+    tree = _environment().parse(template)
+    uses = sum(map(_is_fields, tree.find_all(jinja2.nodes.Name)))
+    return _Names.read(tree).wanted if uses == len(list(_by_text(tree))) else None
+
+
 @lru_cache(maxsize=64)
 def mistake_in(template: str) -> str:
     """Return what is wrong with the text of a template; empty where nothing is.

@@ -106,6 +106,7 @@ class MintGeneration:
         precheck: The database that the credential has to log in to first; None where it need not.
         untried: Whether it is used though that cannot be tried, since services are left with none.
         aliased: Whether its value is kept in memory for the secret's aliases.
+        issuer: For certificates: a text that changes with the issuer and its chain; else empty.
     """
 
     secret: str
@@ -121,6 +122,7 @@ class MintGeneration:
     precheck: Precheck | None = None
     untried: bool = False
     aliased: bool = False
+    issuer: str = ""
 
     @property
     def summary(self) -> str:

@@ -73,6 +73,7 @@ class Backoff:
         unknown: Whether the action may have been carried out, or may still be (I13).
         secrets: Names of the secrets that the action is for.
         service: Name of the service that it writes; empty where it writes none.
+        issuer: As in ``MintGeneration``; with another one the pause is over.
     """
 
     tries: int
@@ -83,6 +84,7 @@ class Backoff:
     unknown: bool = False
     secrets: tuple[str, ...] = ()
     service: str = ""
+    issuer: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -143,7 +143,7 @@ def _fields_of(noun: Unreadable | RoleDocument | IssuerDocument | Fate | Backoff
 
 
 def _read_backoff(*values: Any) -> Backoff:
-    given = dict(zip((each.name for each in fields(Backoff)), values, strict=True))
+    given = dict(zip((each.name for each in fields(Backoff)), values, strict=False))
     given["reason"], given["secrets"] = Reason(given["reason"]), tuple(given["secrets"])
     return Backoff(**given)
 
@@ -175,7 +175,9 @@ def _read_fate(raw: list[Any]) -> Fate:
 def _read_plain(raw: list[Any]) -> object:
     name, *values = raw
     noun = _PLAIN[name]
-    given = dict(zip((each.name for each in fields(noun)), values, strict=True))
+    # Earlier releases know fewer of an issuer's fields.
+    strict = noun is not IssuerDocument
+    given = dict(zip((each.name for each in fields(noun)), values, strict=strict))
     if "reason" in given:
         given["reason"] = Reason(given["reason"])
     return noun(**given)

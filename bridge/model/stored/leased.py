@@ -25,6 +25,7 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,
+    CHAIN_EXPIRES,
     ENDED,
     EXPIRES,
     ISSUER,
@@ -34,6 +35,7 @@ from bridge.model.versions.labels import (
     SERIAL,
     TRIES,
     TTL,
+    UNREVOCABLE,
     USER,
     VANISHED,
 )
@@ -64,6 +66,8 @@ class Leased:
         serial: Of a certificate: its serial number.
         expires: Of a certificate: its end, RFC 3339.
         issuer: Of a certificate: the fingerprint of its issuer.
+        chain_expires: Of a certificate: the end of its chain if that comes first, RFC 3339.
+        unrevocable: Of a certificate: when Vault said that it cannot revoke it, RFC 3339.
     """
 
     role: str
@@ -79,6 +83,8 @@ class Leased:
     serial: str = ""
     expires: str = ""
     issuer: str = ""
+    chain_expires: str = ""
+    unrevocable: str = ""
 
     @property
     def is_tracked(self) -> bool:
@@ -111,6 +117,8 @@ class Leased:
             serial=labels.get(SERIAL, ""),
             expires=labels.get(EXPIRES, ""),
             issuer=labels.get(ISSUER, ""),
+            chain_expires=labels.get(CHAIN_EXPIRES, ""),
+            unrevocable=labels.get(UNREVOCABLE, ""),
         )
 
 

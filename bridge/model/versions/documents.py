@@ -111,11 +111,19 @@ class IssuerDocument:
 
     Attributes:
         issuer: The fingerprint of its certificate.
-        expires: When that expires, seconds since the epoch.
+        expires: The earliest end in its chain, seconds since the epoch.
+        name: The subject of the certificate that ends then.
+        revoked: The subject of a revoked certificate in its chain; else empty.
+        unfit: Why it cannot sign what is requested, though it is valid; else empty.
+        truncates: Whether Vault shortens a certificate to ``expires``.
     """
 
     issuer: str
     expires: float
+    name: str = field(default="", kw_only=True)
+    revoked: str = field(default="", kw_only=True)
+    unfit: str = field(default="", kw_only=True)
+    truncates: bool = field(default=False, kw_only=True)
 
 
 NEVER_ROTATED = "0001-01-01T00:00:00Z"
@@ -211,6 +219,7 @@ class CredentialState:
         unknown: Why its state is not known; None where it is.
         outdated: Why it is to be replaced now although it is valid; else empty.
         final: Why no successor would last longer; else empty.
+        rejected: Why clients refuse it, although it has not ended; else empty.
     """
 
     life: Life | None
@@ -219,6 +228,7 @@ class CredentialState:
     unknown: Unknown | None = None
     outdated: str = field(default="", kw_only=True)
     final: str = field(default="", kw_only=True)
+    rejected: str = field(default="", kw_only=True)
 
 
 _NOT_ASKED = VAULT_AWAY | {Reason.LOOKING_AGAIN}

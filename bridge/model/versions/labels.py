@@ -64,6 +64,8 @@ TTL = f"{PREFIX}ttl"
 SERIAL = f"{PREFIX}serial"
 EXPIRES = f"{PREFIX}expires"
 ISSUER = f"{PREFIX}issuer"
+CHAIN_EXPIRES = f"{PREFIX}chain_expires"
+UNREVOCABLE = f"{PREFIX}unrevocable"
 WOKEN = f"{PREFIX}woken"
 """The one label that is written on a service. Changing it wakes an updater that hangs on a dead
 node, and replaces a previous spec that names an alias."""

@@ -53,6 +53,8 @@ class StoredLease(Protocol):
     def expires(self) -> str: ...  # noqa: D102
     @property
     def issuer(self) -> str: ...  # noqa: D102
+    @property
+    def chain_expires(self) -> str: ...  # noqa: D102
 
 
 class StoredVersion(Protocol):
@@ -95,6 +97,9 @@ class Source(ABC):
     layout: ClassVar[int] = 1
     """The layout of labels that its Docker secrets need: see ``OWN_LAYOUT``."""
 
+    paired_fields: ClassVar[frozenset[str] | None] = frozenset()
+    """The fields that work only with those of the same credential; None if any may be such."""
+
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         # ``dataclass(slots=True)`` makes a class a second time, which takes the place of the first.
@@ -136,7 +141,7 @@ class Source(ABC):
     ) -> tuple[int | None, Identity | tuple[Reason, str] | None]:
         """Return Vault's current version number, and the version or why there is none to be used.
 
-        Of a leased source both are None: its versions are what the swarm has.
+        The versions of a leased source are what the swarm has; it may say why none can be issued.
         """
         del document, now
         return None, None

@@ -15,7 +15,7 @@ from bridge.model.stored.requests import Do
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.report.vault_status.documents import Former
+from bridge.report.vault_status.documents import Certificate, Former
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
 
@@ -117,6 +117,15 @@ def unretired(
     return [version for version in others if not _is_retired(version, complete, needed)]
 
 
+def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, ...]:
+    """Return the certificates that clients still accept, whether or not a task has them."""
+    return tuple(
+        Certificate(version.identity.version, leased.serial, leased.expires, leased.over)
+        for version in versions
+        if (leased := version.leased) and leased.serial and not leased.ended
+    )
+
+
 def _same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the same bytes, and of the copies that `resync` made."""
     copies = [version for version in versions if version.identity == complete.identity]
@@ -125,8 +134,8 @@ def _same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> s
 
 def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collection[str]) -> bool:
     if version.leased:
-        kept_valid = version.leased.retiring and not complete.identity.source.revokes
-        return bool(version.leased.ended or kept_valid)
+        stays_valid = version.leased.unrevocable or not complete.identity.source.revokes
+        return bool(version.leased.ended or (version.leased.retiring and stays_valid))
     if version.id in needed:
         return False
     never_marked = version.outlived or version.identity.source != complete.identity.source

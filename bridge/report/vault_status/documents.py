@@ -42,6 +42,16 @@ class ServiceStatus:
     reason: str
 
 
+@dataclass(frozen=True, slots=True)
+class Certificate:
+    """A certificate that is neither revoked nor expired, and whether it is a replaced one."""
+
+    version: int
+    serial: str
+    expires: str
+    former: bool
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class SecretStatus:
     """The document of one secret.
@@ -54,6 +64,7 @@ class SecretStatus:
         since: The first of the versions up to the current one that all have the same content.
         before_since: What became of the value that ``since`` replaced.
         resumes: When a held rollout goes on by itself, as when a window opens; RFC 3339.
+        certificates: Newest first.
     """
 
     source: str
@@ -76,6 +87,7 @@ class SecretStatus:
     since: Version | None = None
     before_since: Former = "unchanged"
     resumes: str | None = None
+    certificates: tuple[Certificate, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from bridge.report.vault_status.completion import (
     complete_version,
     former_value,
     unretired,
+    valid_certificates,
     value_before_since,
 )
 from bridge.report.vault_status.documents import (
@@ -200,10 +201,12 @@ class _Secret:
             since=_since(current),
             before_since=value_before_since(reached, self.mirrors, swarm),
             resumes=self._resumes(current),
+            certificates=valid_certificates(self.mirrors),
         )
         reason = self.cause or self._trouble() or condition.reason
         in_use = [m.identity.version for m in reversed(self.mirrors) if m.id in swarm.live_ids]
         summary = wording.summary(status, self._failure(current), reason, in_use)
+        summary += wording.still_valid(status)
         to_do = wording.to_do(condition, self.desired, self._restorable())
         return wording.with_obstacles(replace(status, summary=summary, to_do=to_do), waits_for)
 

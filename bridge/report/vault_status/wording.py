@@ -71,6 +71,18 @@ def summary(status: SecretStatus, failed: str, reason: Reason, in_use: Sequence[
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
 
 
+def still_valid(status: SecretStatus) -> str:
+    """Return the end of a summary: an unused certificate works for whoever has its key."""
+    former = [certificate for certificate in status.certificates if certificate.former]
+    if not former:
+        return ""
+    last, *others = former
+    text = (
+        f"; the certificate of v{last.version} ({last.serial}) is still valid until {last.expires}"
+    )
+    return text + (f", and {len(others)} more are valid too" if others else "")
+
+
 def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
     """Add what the rotation waits for to the summary, and the steps to ``to_do``."""
     if not obstacles:

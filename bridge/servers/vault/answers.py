@@ -173,6 +173,7 @@ _LASTING = re.compile(
     r"is not an allowed role|failed to find entry for connection|does not exist during renewal"
     r"|not renewing|token in different namespace|lease count quota exceeded"
     r"|no default issuer currently configured|unable to find PKI issuer"
+    r"|while attempting to use issuer|not authorized to sign for this name"
 )
 """Refusals that come as a 500 or 429, and last until somebody acts."""
 

@@ -143,7 +143,7 @@ def missing(error: HttpError, source: Source | Folder) -> VaultError | None:
 
 
 def remedy(error: HttpError) -> str:
-    """Return what to do about a refusal by the database engine; empty if that is not known."""
+    """Return what to do about a refusal by an engine; empty if that is not known."""
     return next((hint for signs, hint in _REMEDIES if re.search(signs, error.text)), "")
 
 
@@ -152,6 +152,8 @@ _REMEDIES = (
     ("failed to find entry for connection", "correct the role's `db_name`"),
     (r"SQLSTATE 28|\(28000\)", "the database refuses Vault's own login: correct the connection"),
     ("lease count quota", "raise that quota in Vault, or revoke unused leases"),
+    ("while attempting to use issuer", "it is revoked or may not issue: use another issuer"),
+    ("beyond the expiration of the CA", "use a new issuer, or lower `ttl`"),
 )
 
 

@@ -19,6 +19,7 @@ class DatabaseRole(Source):
 
     key: ClassVar[str] = "database"
     leased: ClassVar[bool] = True
+    paired_fields: ClassVar[frozenset[str] | None] = frozenset(("username", "password"))
 
     namespace: str
     mount: str

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from bridge.decide.credentials.split import split_credentials
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Duration, VaultPath
@@ -124,7 +125,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         """Report a wrong method and short leases, and what only a credential would show."""
         del now
         where = keys_of(source, desired)
-        yield from check_whole_login(source, desired)
+        yield from list(check_whole_login(source, desired)) or _check_split(source, desired)
         try:
             methods = vault.leases.roles.methods(source)
         except VaultRefused as error:
@@ -144,3 +145,10 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"
         yield Finding(Level.NOTE, where, message)
+
+
+def _check_split(source: LeasedPath, desired: Desired) -> Iterator[Finding]:
+    names = {secret.name for secret in desired.secrets if secret.source == source}
+    for hold in split_credentials(desired):
+        if hold.secret in names:
+            yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)

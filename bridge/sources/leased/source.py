@@ -27,6 +27,7 @@ class LeasedPath(Source):
     key: ClassVar[str] = "leased"
     leased: ClassVar[bool] = True
     layout: ClassVar[int] = 2
+    paired_fields: ClassVar[frozenset[str] | None] = None
 
     namespace: str
     mount: str

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
+import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
@@ -13,12 +12,17 @@ from typing import TYPE_CHECKING, Any
 from bridge.errors import NOT_UNDERSTOOD, VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
-from bridge.model.versions.documents import IssuerDocument
+from bridge.model.text.times import moment
+from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
+
+WRITE_THE_POLICY = "write the policy again, as `vault-bridge policy --commands` prints it"
+
+_NOT_STORED = re.compile(r"certificate with serial \S+ not found")
 
 
 def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[str, Any]:
@@ -42,11 +46,29 @@ def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[s
     return role
 
 
+def limits_of(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
+    """Return the TTLs that apply. Unlike in other engines, the role's replace the mount's."""
+    place = f"{source.mount}/roles/{source.role}"
+    unset = {"default_ttl": 0, "max_ttl": 0}
+    mount = vault.leases.roles.capped(source, place, unset, patient=True)
+    return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
+
+
 def issuer_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> IssuerDocument:
-    """Read the issuer that the role signs with, which needs no rule in the policy."""
-    reference = role_of(vault, source, patient=patient)["issuer_ref"] or "default"
-    issuer = vault.read(source, f"{source.mount}/issuer/{reference}/json", patient=patient)
-    return read_issuer(issuer["certificate"])
+    """Read the issuer that signs: the configured one, or else the role's."""
+    from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
+
+    role = role_of(vault, source, patient=patient)
+    reference = source.issuer_ref or role["issuer_ref"] or "default"
+    return issuer.look(vault, source, reference, patient=patient)
+
+
+def read_issuer(pem: str) -> IssuerDocument:
+    """Return an issuer without a chain. Raises ``ValueError`` if it is no certificate."""
+    from bridge.sources.pki import chain  # noqa: PLC0415 - as above
+
+    certificate = chain.read(pem)
+    return IssuerDocument(chain.fingerprint(certificate), chain.ends(certificate))
 
 
 def vaults_time(vault: Vault) -> str:
@@ -62,9 +84,20 @@ def vaults_time(vault: Vault) -> str:
     return exact.replace("+00:00", "Z")
 
 
+def clock_ahead(vault: Vault) -> float:
+    """Return by how many whole seconds Vault's clock is ahead of ours; 0 if it does not tell."""
+    return round(moment(vaults_time(vault)) - time.time())
+
+
 def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCredential:
     """Have a certificate issued, with one request that is never repeated."""
-    data = vault.write(source, f"{source.mount}/{source.place}", dict(source.request[1]))
+    try:
+        data = vault.write(source, f"{source.mount}/{source.place}", dict(source.request[1]))
+    except VaultRefused as error:
+        if error.reason != Reason.PERMISSION_DENIED:
+            raise
+        # Vault does not say whether it is the path or a parameter.
+        raise VaultRefused(error.reason, not_granted(source), hint=WRITE_THE_POLICY) from None
     serial = str(data["serial_number"])
     data["ca_chain"] = "\n".join(data.get("ca_chain") or [data["issuing_ca"]])
 
@@ -75,6 +108,30 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
 
     labels = certificate_labels(source.role, serial, float(data["expiration"]), issuer)
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
+
+
+def not_granted(source: PkiRole) -> str:
+    """Return the message for a request that the policy refuses."""
+    parameters = ", ".join(f"`{name}`" for name in source.request[1])
+    return f"the bridge's policy does not allow {source.mount}/{source.place} with {parameters}"
+
+
+def allows_parameters(vault: Vault, source: PkiRole) -> bool:
+    """Return whether the policy allows the request's parameters, without issuing anything.
+
+    No API shows them to the bridge. But the policy is applied before the engine reads the values,
+    and the engine refuses a map for any of them. Each is tried, since a policy may fix some values.
+    """
+    parameters = source.request[1]
+    for name in parameters:
+        spoilt = {**parameters, name: {"vault-bridge": "check"}}
+        try:
+            vault.write(source, f"{source.mount}/{source.place}", spoilt)
+        except VaultRefused as error:
+            if error.reason == Reason.PERMISSION_DENIED:
+                continue
+        return True
+    return False
 
 
 def is_revoked(vault: Vault, source: PkiRole, serial: str) -> bool:
@@ -88,42 +145,14 @@ def is_revoked(vault: Vault, source: PkiRole, serial: str) -> bool:
 
 
 def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
-    """Revoke a certificate. Vault also answers with a success if it declines."""
-    answer = vault.write(source, f"{source.mount}/revoke", {"serial_number": serial})
-    if not answer.get("revocation_time"):
+    """Revoke a certificate; ``RevocationFailed`` means that no later try can succeed."""
+    never_stored = VaultRefused(Reason.REVOCATION_FAILED, f"Vault has not stored {serial}")
+    try:
+        answer = vault.write(source, f"{source.mount}/revoke", {"serial_number": serial})
+    except VaultRefused as error:
+        if _NOT_STORED.search(error.message):
+            raise never_stored from None
+        raise
+    if not answer.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")
-
-
-_SEQUENCE, _UTC_TIME, _LONG_FORM = 0x30, 0x17, 0x80
-
-
-def read_issuer(pem: str) -> IssuerDocument:
-    """Raises ``ValueError`` if it is no certificate."""
-    _, _begin, body, _end, _ = pem.strip().split("-----")
-    der = base64.b64decode(body)
-    (certificate,) = _sequences(der)
-    signed, *_ = _sequences(certificate)
-    _algorithm, _issuer, validity, *_ = _sequences(signed)
-    _, (tag, end) = _elements(validity)
-    text = end.decode()
-    if tag == _UTC_TIME:  # two digits stand for 1950 to 2049
-        text = ("20" if text < "50" else "19") + text
-    expires = datetime.strptime(text, "%Y%m%d%H%M%SZ").replace(tzinfo=UTC)
-    return IssuerDocument(hashlib.sha256(der).hexdigest(), expires.timestamp())
-
-
-def _sequences(der: bytes) -> list[bytes]:
-    return [content for tag, content in _elements(der) if tag == _SEQUENCE]
-
-
-def _elements(der: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield tag and content of each DER element on one level."""
-    while der:
-        tag, length = der[:2]
-        start = 2
-        if length >= _LONG_FORM:
-            start += length - _LONG_FORM
-            length = int.from_bytes(der[2:start])
-        yield tag, der[start : start + length]
-        der = der[start + length :]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import inf
 from typing import Any, ClassVar
 
@@ -21,6 +21,17 @@ from bridge.model.versions.source import Ending, Identity, Source, StoredLease, 
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
+PARAMETERS = (
+    "alt_names",
+    "common_name",
+    "exclude_cn_from_sans",
+    "ip_sans",
+    "private_key_format",
+    "ttl",
+    "uri_sans",
+)
+"""All that a request may have, so that a change of the configuration needs no new policy."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class PkiRole(Source):
@@ -28,12 +39,15 @@ class PkiRole(Source):
 
     Attributes:
         ttl: Seconds; 0 for the role's.
+        private_key_format: ``pkcs8``; empty for the key's own format.
+        issuer_ref: Empty for the role's issuer.
     """
 
     key: ClassVar[str] = "pki"
     leased: ClassVar[bool] = True
     has_lease: ClassVar[bool] = False
     layout: ClassVar[int] = 2
+    paired_fields: ClassVar[frozenset[str] | None] = frozenset(("certificate", "private_key"))
 
     namespace: str
     mount: str
@@ -43,12 +57,18 @@ class PkiRole(Source):
     ip_sans: tuple[str, ...] = ()
     ttl: int = 0
     revoke: bool = False
+    uri_sans: tuple[str, ...] = ()
+    exclude_cn_from_sans: bool = False
+    private_key_format: str = ""
+    issuer_ref: str = ""
 
     __str__ = Source.__str__
 
     @property
     def place(self) -> str:
         """The API path that issues its certificates."""
+        if self.issuer_ref:
+            return f"issuer/{self.issuer_ref}/issue/{self.role}"
         return f"issue/{self.role}"
 
     @property
@@ -61,6 +81,10 @@ class PkiRole(Source):
             "ip_sans": list(self.ip_sans),
             "ttl": self.ttl,
             "revoke": self.revoke,
+            "uri_sans": list(self.uri_sans),
+            "exclude_cn_from_sans": self.exclude_cn_from_sans,
+            "private_key_format": self.private_key_format,
+            "issuer_ref": self.issuer_ref,
         }
 
     @classmethod
@@ -72,21 +96,28 @@ class PkiRole(Source):
             namespace=namespace,
             mount=mount,
             role=str(label["issue"]),
-            common_name=str(label["common_name"]),
+            common_name=str(label.get("common_name", "")),
             alt_names=tuple(map(str, label.get("alt_names", ()))),
             ip_sans=tuple(map(str, label.get("ip_sans", ()))),
             ttl=int(label.get("ttl", 0)),
             revoke=bool(label.get("revoke")),
+            uri_sans=tuple(map(str, label.get("uri_sans", ()))),
+            exclude_cn_from_sans=bool(label.get("exclude_cn_from_sans")),
+            private_key_format=str(label.get("private_key_format", "")),
+            issuer_ref=str(label.get("issuer_ref", "")),
         )
 
     @property
     def request(self) -> tuple[str, Mapping[str, Any]]:
-        """Only what is configured, so that the policy can allow exactly that."""
+        """Only what is configured: the policies of earlier releases allow no more."""
         data = {
             "common_name": self.common_name,
             "alt_names": ",".join(self.alt_names),
             "ip_sans": ",".join(self.ip_sans),
             "ttl": f"{self.ttl}s" if self.ttl else "",
+            "uri_sans": ",".join(self.uri_sans),
+            "exclude_cn_from_sans": self.exclude_cn_from_sans,
+            "private_key_format": self.private_key_format,
         }
         return "POST", {key: value for key, value in data.items() if value}
 
@@ -104,6 +135,33 @@ class PkiRole(Source):
     def role_name(self) -> str:
         """The role."""
         return self.role
+
+    def current(
+        self, document: Document, now: float
+    ) -> tuple[int | None, Identity | tuple[Reason, str] | None]:
+        """Hold the secret while its issuer is of no use; another issuer lifts that at once."""
+        why = self.why_no_certificate(document, now)
+        return None, (Reason.CERTIFICATE_INVALID, why) if why else None
+
+    def why_no_certificate(self, document: Document, now: float) -> str | None:
+        """Return why the issuer gives no certificate that clients accept now, with the remedy."""
+        if not isinstance(document, IssuerDocument):
+            return None
+        if document.revoked:
+            return f"the issuer {document.revoked} is revoked: {self.another_issuer}"
+        if document.expires <= now:
+            when = f"{timestamp(document.expires)}, if the bridge's clock is right"
+            return f"the issuer {document.name} expired at {when}: {self.another_issuer}"
+        if document.unfit:
+            return f"{document.unfit}: correct that, or {self.another_issuer}"
+        return None
+
+    @property
+    def another_issuer(self) -> str:
+        """The remedy for an issuer that is of no use."""
+        return (
+            "name a new issuer in `issuer_ref`" if self.issuer_ref else "give the role a new issuer"
+        )
 
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
@@ -123,8 +181,7 @@ class PkiRole(Source):
     ) -> CredentialState:
         """Return a certificate's life by its labels, and what its issuer means for it.
 
-        1. The role signs with another issuer now: it is outdated.
-        2. Its issuer expires no later: clients refuse it from then on, and any successor too.
+        Clients accept it until the earliest end in its chain, though it may be revoked for longer.
         """
         leased = mirror.leased
         expires = moment(leased.expires) if leased else 0.0
@@ -134,15 +191,21 @@ class PkiRole(Source):
         granted = expires - moment(mirror.identity.created)
         ends = started + granted
         life = Life(started=started, ends=ends, granted=granted, renewed=False, renewable=False)
+        chain_ends = moment(leased.chain_expires, inf)
+        state = CredentialState(life, min(ends, chain_ends))
         if not isinstance(document, IssuerDocument):
-            return CredentialState(life, ends)
-        if leased.issuer != document.issuer:  # 1
+            return state
+        if leased.issuer != document.issuer:
             outdated = f"{self} has another issuer" if looked and leased.issuer else ""
-            return CredentialState(life, ends, outdated=outdated)
-        if document.expires <= expires:  # 2
-            final = f"its issuer expires at {timestamp(document.expires)}: give the role a new one"
+            return replace(state, outdated=outdated)
+        if document.revoked:
+            why = f"its issuer {document.revoked} is revoked: {self.another_issuer}"
+            return replace(state, rejected=why, final=why)
+        if document.expires <= min(expires, chain_ends):  # no successor would last longer
+            when = f"{timestamp(document.expires)} ({document.name})"
+            final = f"its issuer expires at {when}: {self.another_issuer}"
             return CredentialState(life, min(ends, document.expires), final=final)
-        return CredentialState(life, ends)
+        return state
 
     @property
     def not_remade(self) -> str:

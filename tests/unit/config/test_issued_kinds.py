@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,15 @@ _PKI = "mount: pki, role: web, common_name: shop.test"
         (f"pki: {{{_PKI}}}, template: '{{{{ password }}}}'", "template: with `certificate`"),
         (f"pki: {{{_PKI}, ip_sans: [{CANARY}]}}, format: json", "an IP address is needed"),
         (f"pki: {{{_PKI}, alt_names: ['a,b']}}, format: json", "one name is needed"),
+        (f"pki: {{{_PKI}, uri_sans: [shop]}}, format: json", "a URI with its scheme"),
+        ("pki: {mount: pki, role: web}, format: json", "common_name: a name is needed"),
+        (f"pki: {{{_PKI}}}, format: pkcs12", "needs `password_file`"),
+        (f"pki: {{{_PKI}}}, format: json, password_file: p", "it is for `format: pkcs12`"),
+        ("leased: {path: a/b}, files: {a: {format: pkcs12, password_file: p}}", "is for `pki`"),
+        (
+            f"pki: {{{_PKI}}}, format: pkcs12, password_file: p, template_driver: golang",
+            "cannot expand a keystore",
+        ),
         (f"pki: {{{_PKI}, ttl: 0s}}, format: json", "pki.ttl: "),
         (f"pki: {{{_PKI}}}, format: json, precheck: 'mysql://h/d'", "precheck: it is for"),
     ],
@@ -42,16 +52,20 @@ def test_a_mistake_is_named_at_its_key(tmp_path: Path, secret: str, problem: str
     assert problem in found
 
 
-def test_the_policy_has_only_what_is_sent(tmp_path: Path) -> None:
+def test_the_policy_has_only_what_can_be_sent(tmp_path: Path) -> None:
     read = Read(tmp_path)(
         f"{_BASE}  a: {{pki: {{{_PKI}, ttl: 1d, revoke: true}}, format: json}}\n"
         "  b: {leased: {path: k/creds/app, method: put, data: {ns: shop}}, template: '{{ any }}'}\n"
     )
+    names = {"common_name": "a", "alt_names": ("b",), "ip_sans": ("::1",), "uri_sans": ("c:d",)}
+    options = {"ttl": 1, "exclude_cn_from_sans": True, "private_key_format": "pkcs8"}
+    every_key = replace(read.desired.secrets[0].source, **names, **options)  # type: ignore[type-var]
     own = rules_of(read.desired, read.settings.vault)
     granted = {r.path: (r.capabilities, r.parameters) for r in own if r.path[0] in "pk"}
     assert granted == {
         "pki/roles/web": (("read",), ()),
-        "pki/issue/web": (("update",), ("common_name", "ttl")),
+        "pki/issuer/*": (("read",), ()),
+        "pki/issue/web": (("update",), tuple(sorted(every_key.request[1]))),
         "pki/revoke": (("update",), ("serial_number",)),
         "k/roles/app": (("read",), ()),
         "k/role/app": (("read",), ()),

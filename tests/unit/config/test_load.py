@@ -321,13 +321,13 @@ def test_a_source_with_nothing_below_it_is_none(read: Read, key: str) -> None:
 @pytest.mark.parametrize("form", ["[json]", "{a: b}"])
 def test_a_format_that_is_no_text_is_a_mistake_as_any_other(read: Read, form: str) -> None:
     (problem,) = read.refused(secret(f"kv: {{mount: s, path: p}}\n    format: {form}"))
-    assert "secrets.db.format: one of raw, json or dotenv is needed" in problem
+    assert "secrets.db.format: one of raw, json, dotenv or pkcs12 is needed" in problem
 
 
 def test_a_format_that_is_not_known_is_not_repeated(read: Read) -> None:
     body = f"kv: {{mount: s, path: p}}\n    format: {CANARY}\n    decode: base64"
     (problem,) = read.refused(secret(body))
-    assert "secrets.db.format: one of raw, json or dotenv is needed" in problem
+    assert "secrets.db.format: one of raw, json, dotenv or pkcs12 is needed" in problem
 
 
 def test_lease_rules_are_for_sources_whose_credentials_the_bridge_makes(read: Read) -> None:

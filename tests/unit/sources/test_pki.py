@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
@@ -15,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import moment
-from bridge.sources.pki import requests
+from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.requests import read_issuer
 from tests.unit.decide.credentials.test_certificates import KEEPS, REVOKES
 
@@ -62,3 +63,34 @@ def test_a_certificate_is_dated_by_vaults_clock(
 ) -> None:
     monkeypatch.setattr(time, "time", lambda: 100.5)
     assert moment(requests.vaults_time(Mock(health=Mock(side_effect=[health])))) == expected
+
+
+def _authority(name: str, parent: str, year: int) -> x509.Certificate:
+    key = ec.generate_private_key(ec.SECP256R1())
+    issuer, subject = (x509.Name.from_rfc4514_string(f"CN={each}") for each in (parent, name))
+    builder = x509.CertificateBuilder(issuer, subject, key.public_key(), 7)
+    builder = builder.not_valid_before(datetime(2000, 1, 1, tzinfo=UTC))
+    return builder.not_valid_after(datetime(year, 1, 1, tzinfo=UTC)).sign(key, hashes.SHA256())
+
+
+def test_an_expired_root_does_not_count_beside_its_successor() -> None:
+    signer = _authority("signer", "root", 2040)
+    old, new = _authority("root", "root", 2010), _authority("root", "root", 2030)
+    for others in ([signer, old, new], [new, old]):
+        assert chain.longest_lived_path(signer, others) == (signer, new)
+
+
+@pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-16"), b" a b \n\n"])
+def test_a_password_is_read_as_editors_save_it(tmp_path: Path, content: bytes) -> None:
+    (tmp_path / "p").write_bytes(content)
+    assert keystore.read_password(str(tmp_path / "p")).reveal() == b"a b"
+
+
+@pytest.mark.parametrize(
+    "content", [b"\n", b"c4n4ry\nmore", "c4n4ry\u00e4".encode(), b"c4n4ry\xe4"]
+)
+def test_an_unusable_password_is_refused_and_not_shown(tmp_path: Path, content: bytes) -> None:
+    (tmp_path / "p").write_bytes(content)
+    with pytest.raises(VaultRefused, match="password_file") as raised:
+        keystore.read_password(str(tmp_path / "p"))
+    assert "c4n4ry" not in str(raised.value)

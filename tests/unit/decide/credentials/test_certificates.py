@@ -7,12 +7,21 @@ from typing import Any
 
 import pytest
 
+from bridge.decide.cycle import decide
 from bridge.decide.inferred import infer_vault
-from bridge.model.cycle.actions import MintGeneration, RemoveSecret, RollService
+from bridge.decide.remember import remember
+from bridge.model.cycle.actions import (
+    Annotate,
+    MintGeneration,
+    RemoveSecret,
+    RollService,
+    TendGeneration,
+)
+from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.snapshot import read_view, write_view
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, certificate_labels
 from bridge.model.stored.requests import Do, OperatorRequest, Request
@@ -25,10 +34,12 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.labels import (
+    CHAIN_EXPIRES,
     EXPIRES,
     GOOD,
     LAYOUT,
     RETIRING,
+    VANISHED,
     labels_of,
     read_source,
     source_label,
@@ -194,3 +205,79 @@ def test_older_bridges_cannot_misread_its_labels() -> None:
     assert read_source(source_label(source)) == source
     assert source.label.keys().isdisjoint(("path", "role", "roles", "prefix"))
     assert certificate(1, 1).labels[LAYOUT] == "2"
+
+
+@pytest.mark.parametrize(
+    "issuer",
+    [
+        replace(ISSUER, revoked="CN=old"),
+        replace(ISSUER, expires=NOW - 1, name="CN=old"),
+        replace(ISSUER, unfit="Vault has no key of the issuer CN=old"),
+    ],
+)
+@pytest.mark.parametrize("hours", [1, 31])
+def test_a_useless_issuer_is_named_and_not_asked(issuer: IssuerDocument, hours: float) -> None:
+    request = OperatorRequest(do=Do.ROTATE, at="t", to=1)
+    plan = _plan(_world(certificate(1, hours), issuer=issuer, wishes={"db": request}))
+    assert not _mints(plan)
+    assert plan.conditions[0].state == State.HELD
+    assert "CN=old" in plan.seen["db"].message
+
+
+@pytest.mark.parametrize(
+    "issuer", [replace(ISSUER, revoked="CN=old"), replace(ISSUER, expires=NOW - 1), ISSUER]
+)
+def test_no_further_service_gets_a_certificate_that_clients_refuse(issuer: IssuerDocument) -> None:
+    world = leased_world([certificate(1, 1)], [service_of("api")], lives={REVOKES: issuer})
+    assert bool(actions_of(_plan(world), RollService)) == (issuer == ISSUER)
+
+
+@pytest.mark.parametrize("issuer", [ISSUER, replace(ISSUER, issuer="second")])
+def test_the_chain_that_services_have_counts_after_vaults_was_extended(issuer: Any) -> None:
+    plan = _plan(_world(certificate(1, 5, **{CHAIN_EXPIRES: timestamp(NOW + HOUR)}), issuer=issuer))
+    assert _mints(plan) == [Reason.ROTATION_DUE]
+    assert plan.conditions[0].leases[0].hard_end == NOW + HOUR
+
+
+def test_expired_certificates_do_not_count_as_revoked_by_somebody() -> None:
+    before = {VANISHED: f"{timestamp(NOW - 20)},{timestamp(NOW - 10)}"}
+    world = _world(certificate(3, 31, **before), views={"db_v3": seen(Gone(), Gone())})
+    assert _mints(_plan(world)) == [Reason.LEASE_VANISHED]
+
+
+def _after_failure(world: World, reason: Reason, kind: type, then: World) -> Plan:
+    desired = desired_of(secrets=[leased("api", role=REVOKES)])
+    (action,) = actions_of(_plan(world), kind)
+    failure = Outcome(action, Result.FAILED, "no", reason=reason)
+    return decide(desired, then, remember(desired, Memory(), world, [failure], NOW), NOW)
+
+
+@pytest.mark.parametrize(("issuer", "mints"), [("first", 0), ("second", 1)])
+def test_another_issuer_ends_the_pause_after_a_refusal(issuer: str, mints: int) -> None:
+    due = certificate(1, 21)
+    then = _world(due, issuer=replace(ISSUER, issuer=issuer))
+    plan = _after_failure(_world(due), Reason.VAULT_REFUSED, MintGeneration, then)
+    assert len(_mints(plan)) == mints
+
+
+def test_a_refused_revocation_is_held_and_not_waited_for() -> None:
+    world = _world(certificate(1, 1, **_retired(31)), certificate(2, 1))
+    plan = _after_failure(world, Reason.PERMISSION_DENIED, TendGeneration, world)
+    assert plan.conditions[0].reason == Reason.REVOCATION_FAILED
+    assert not plan.rolling
+
+
+def test_what_cannot_be_revoked_is_noted_and_left_to_expire() -> None:
+    world = _world(certificate(1, 1, **_retired(31)), certificate(2, 1))
+    (note,) = actions_of(
+        _after_failure(world, Reason.REVOCATION_FAILED, TendGeneration, world), Annotate
+    )
+    plan = _plan(_world(certificate(1, 1, **_retired(31), **note.put), certificate(2, 1)))
+    assert (plan.chains, plan.rolling, plan.conditions[0].state) == ((), False, State.SYNCED)
+    assert plan.conditions[0].leases[0].next_at == NOW + 29 * HOUR
+
+
+def test_new_keys_survive_the_label() -> None:
+    more = {"exclude_cn_from_sans": True, "private_key_format": "pkcs8", "issuer_ref": "b"}
+    source = replace(KEEPS, common_name="", uri_sans=("a:b",), **more)
+    assert read_source(source_label(source)) == source

@@ -1,0 +1,50 @@
+"""Which secrets each take a part of a credential, and so have parts of different ones?"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import permutations
+
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.content.payload import fields_used
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.swarm.view import grouped
+
+
+def split_credentials(desired: Desired) -> Iterator[Hold]:
+    """Yield a hold for each such secret. It only reports: a wrong guess must stop no renewal."""
+    leased = (secret for secret in desired.secrets if secret.leased)
+    for secrets in grouped((str(secret.source), secret) for secret in leased).values():
+        if len(secrets) > 1:
+            yield from _of_one_path(secrets)
+
+
+def _of_one_path(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
+    by_fields = grouped((fields, secret) for secret in secrets if (fields := _part(secret)))
+    holds: dict[str, Hold] = {}
+    for (own, takers), (other, others) in permutations(by_fields.items(), 2):
+        if own < other or other < own:
+            continue  # one field may be a whole credential, such as a token
+        served = {mapping.service for secret in others for mapping in secret.services}
+        for secret in takers:
+            meets = any(mapping.service in served for mapping in secret.services)
+            if meets or own.isdisjoint(other):
+                message = (
+                    f"{secret.name} takes {_listed(own - other)} and {others[0].name} takes"
+                    f" {_listed(other - own)}, but each secret gets its own credential from"
+                    f" {secret.source}: make them the `files` of one secret"
+                )
+                hold = Hold(secret=secret.name, reason=Reason.CREDENTIAL_SPLIT, message=message)
+                holds.setdefault(secret.name, hold)
+    yield from holds.values()
+
+
+def _part(secret: DesiredSecret) -> frozenset[str] | None:
+    """Return the fields that a secret takes of those that belong together; None for all."""
+    used, paired = fields_used(secret.content), secret.source.paired_fields
+    return used if used is None or paired is None else used & paired
+
+
+def _listed(fields: frozenset[str]) -> str:
+    return ", ".join(f"`{name}`" for name in sorted(fields))

@@ -1,0 +1,121 @@
+"""Judges a chain of certificates as a client does. Import it late: ``cryptography`` is slow."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from cryptography import x509
+from cryptography.hazmat.primitives.hashes import SHA256
+
+Certificate = x509.Certificate
+
+_OF_A_MOUNT = re.compile(r"/v1/(.+?)/(?:issuer/[^/]+/)?(?:unified-)?(?:crl|ocsp)(?:/pem|/der)?")
+
+
+def read(pem: str) -> Certificate:
+    """Raises ``ValueError`` if it is no certificate."""
+    return x509.load_pem_x509_certificate(pem.encode())
+
+
+def read_all(pem: str) -> list[Certificate]:
+    """Raises ``ValueError`` if there is no certificate."""
+    return x509.load_pem_x509_certificates(pem.encode())
+
+
+def fingerprint(certificate: Certificate) -> str:
+    """Return the SHA-256 fingerprint, as labels keep it."""
+    return certificate.fingerprint(SHA256()).hex()
+
+
+def serial(certificate: Certificate) -> str:
+    """Return the serial number as Vault writes it."""
+    number = abs(certificate.serial_number)
+    return number.to_bytes((number.bit_length() + 7) // 8 or 1).hex(":")
+
+
+def name(certificate: Certificate) -> str:
+    """Return the subject, for messages."""
+    with suppress(ValueError):  # names are parsed late, and more strictly than by Vault
+        return certificate.subject.rfc4514_string()
+    return serial(certificate)
+
+
+def starts(certificate: Certificate) -> float:
+    """Return when it becomes valid, seconds since the epoch."""
+    return certificate.not_valid_before_utc.timestamp()
+
+
+def ends(certificate: Certificate) -> float:
+    """Return when it expires, seconds since the epoch."""
+    return certificate.not_valid_after_utc.timestamp()
+
+
+def longest_lived_path(
+    certificate: Certificate, others: Sequence[Certificate]
+) -> tuple[Certificate, ...]:
+    """Return a certificate and its issuers up to a root.
+
+    A root that was reissued or cross-signed is in Vault's chain several times, and a client needs
+    only one valid path.
+    """
+    if certificate.subject == certificate.issuer:
+        return (certificate,)
+    rest = [other for other in others if other != certificate]
+    parents = (other for other in rest if other.subject == certificate.issuer)
+    paths = [longest_lived_path(parent, rest) for parent in parents]
+    best = max(paths, key=lambda path: min(map(ends, path)), default=())
+    return (certificate, *best)
+
+
+def revocation_mounts(path: Iterable[Certificate]) -> Iterator[str]:
+    """Yield the mounts from which the certificates tell clients to fetch their revocations."""
+    for certificate in path:
+        for url in _revocation_urls(certificate):
+            if match := _OF_A_MOUNT.fullmatch(urlsplit(url).path):
+                yield match[1]
+
+
+def _revocation_urls(certificate: Certificate) -> Iterator[str]:
+    for extension in _extensions(certificate):
+        if isinstance(extension, x509.CRLDistributionPoints):
+            yield from (str(url.value) for point in extension for url in point.full_name or ())
+        elif isinstance(extension, x509.AuthorityInformationAccess):
+            yield from (str(access.access_location.value) for access in extension)
+
+
+def _extensions(certificate: Certificate) -> list[x509.ExtensionType]:
+    with suppress(ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+        return [extension.value for extension in certificate.extensions]
+    return []
+
+
+def forbidden_name(
+    issuer: Certificate, hosts: Iterable[str], addresses: Iterable[str]
+) -> str | None:
+    """Return a host name or an IP address that an issuer's name constraints rule out."""
+    names = [(x509.DNSName, host) for host in hosts] + [(x509.IPAddress, ip) for ip in addresses]
+    for extension in _extensions(issuer):
+        if isinstance(extension, x509.NameConstraints):
+            return next((text for kind, text in names if _forbids(extension, kind, text)), None)
+    return None
+
+
+def _forbids(constraints: x509.NameConstraints, kind: type[x509.GeneralName], text: str) -> bool:
+    permitted = [tree for tree in constraints.permitted_subtrees or () if isinstance(tree, kind)]
+    excluded = [tree for tree in constraints.excluded_subtrees or () if isinstance(tree, kind)]
+    if permitted and not any(_is_within(text, tree) for tree in permitted):
+        return True
+    return any(_is_within(text, tree) for tree in excluded)
+
+
+def _is_within(text: str, tree: x509.GeneralName) -> bool:
+    if not isinstance(tree, x509.DNSName):
+        return ip_address(text) in tree.value
+    host, domain = text.lower(), tree.value.lower()
+    if not domain or domain.startswith("."):
+        return host.endswith(domain)
+    return host == domain or host.endswith(f".{domain}")

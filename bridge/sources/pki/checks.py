@@ -1,0 +1,148 @@
+"""Holds a request for a certificate against the policy, the role, the issuer and the clocks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from bridge.errors import ContentRefused, Exit, VaultRefused
+from bridge.model.configuration.desired import Content, Desired
+from bridge.model.content.payload import render_files
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.text.times import moment, timestamp
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.documents import IssuerDocument, RoleDocument
+from bridge.sources.checks import OUTAGE, span
+from bridge.sources.pki import keystore, names, requests
+from bridge.sources.pki.source import FIELDS, PkiRole
+
+if TYPE_CHECKING:
+    from bridge.servers.vault import Vault
+
+_BACKDATED = 30.0
+"""Seconds by which Vault backdates a certificate unless the role says otherwise."""
+
+
+def check_older_policy(
+    vault: Vault, source: PkiRole, issuer_rule: Rule, where: str
+) -> Iterator[Finding]:
+    """Report a policy of an earlier release, which allows only the parameters of its time.
+
+    It is known by lacking the rule for issuers.
+    """
+    try:
+        granted = vault.capabilities([issuer_rule.path])[issuer_rule.path]
+    except VaultRefused:
+        granted = []
+    if issuer_rule.is_granted_by(granted):
+        return
+    if requests.allows_parameters(vault, source):
+        message = "the bridge's policy does not let it see whether the issuer is revoked"
+        yield Finding(Level.WARNING, where, f"{message}: {requests.WRITE_THE_POLICY}")
+    else:
+        message = f"{requests.not_granted(source)}: {requests.WRITE_THE_POLICY}"
+        yield Finding(Level.ERROR, where, message, Exit.HELD)
+
+
+def check_abilities(source: PkiRole, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
+    """Report what is configured and the role does not do."""
+    messages = list(dict.fromkeys(names.refusals(source, role)))
+    if source.revoke and role.get("no_store"):
+        message = f"Vault cannot revoke what {source} does not store: set `no_store=false` on it"
+        messages.append(message)
+    if role.get("key_type") == "any":
+        messages.append(f"{source} makes no keys: set its `key_type` to `rsa`, `ec` or `ed25519`")
+    yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
+    if names.depends_on_the_login(role):
+        message = f"{source} allows names by who asks: only a certificate shows whether these fit"
+        yield Finding(Level.NOTE, where, message)
+
+
+def check_validity(
+    role: Mapping[str, Any], life: float, vault_ahead: float, where: str, now: float
+) -> Iterator[Finding]:
+    """Report what would make a new certificate invalid from the start, or make Vault refuse it."""
+    messages = []
+    if vault_ahead > (role.get("not_before_duration") or _BACKDATED) or -vault_ahead >= life:
+        messages.append(f"no new certificate is valid now, since {clock_difference(vault_ahead)}")
+    if moment(role.get("not_before") or "") > now:
+        messages.append(f'no certificate is valid before {role["not_before"]}: set `not_before=""`')
+    if 0 < moment(role.get("not_after_bound") or "") < now + life:
+        messages.append(
+            f"the role allows no certificate beyond {role['not_after_bound']}: raise its"
+            " `not_after_bound`, or lower `ttl`"
+        )
+    yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
+
+
+def clock_difference(vault_ahead: float) -> str:
+    """Return how the clocks differ, with the remedy."""
+    direction = "ahead of" if vault_ahead > 0 else "behind"
+    return f"Vault's clock is {span(abs(vault_ahead))} {direction} the bridge's: set the wrong one"
+
+
+def check_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+    """Report the keystores whose password cannot be used."""
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        try:
+            keystore.passwords_of(secret.content)
+        except VaultRefused as error:
+            yield Finding(Level.ERROR, f"secrets.{secret.name}", str(error), Exit.HELD)
+
+
+def check_key_pairs(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+    """Report a secret with a key and without its certificate, which no other secret can have."""
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        with suppress(ContentRefused):  # reported with the configuration
+            whole, no_key, no_certificate = (
+                _rendered(secret.content, changed) for changed in ("", "private_key", "certificate")
+            )
+            if no_key != whole == no_certificate:
+                message = (
+                    "it has `private_key` without `certificate`, and each secret gets another key:"
+                    " put both into its `files`, or into one template"
+                )
+                yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD)
+
+
+def _rendered(content: Content, changed: str) -> list[bytes]:
+    fields = {name: "other" if name == changed else "same" for name in FIELDS}
+    return [file.reveal() for file in render_files(fields, content).values()]
+
+
+def life_of(source: PkiRole, limits: RoleDocument) -> float:
+    """Return the seconds that a certificate lasts, unless its issuer ends before."""
+    return min(source.ttl or limits.default_ttl, limits.max_ttl)
+
+
+def check_lifetime(
+    source: PkiRole, limits: RoleDocument, issuer: IssuerDocument, desired: Desired, now: float
+) -> Iterator[Finding]:
+    """Report whether the time from a renewal to the expiry outlasts two rolls and an outage."""
+    life = life_of(source, limits)
+    least = 2 * desired.rollout.timeout + OUTAGE
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        where, left = f"secrets.{secret.name}", secret.lease.rotate_before * life
+        if source.ttl > life:
+            message = f"the role or its mount cuts `ttl` to {span(life)}: raise its `max_ttl`"
+            yield Finding(Level.WARNING, where, message)
+        if why := source.why_no_certificate(issuer, now):
+            yield Finding(Level.ERROR, where, why, Exit.HELD)
+        elif left < least:
+            message = (
+                f"a certificate is renewed when {span(left)} of {span(life)} are left, and two"
+                f" rolls and an outage take {span(least)}: raise `ttl`, or `lease.rotate_before`"
+            )
+            yield Finding(Level.ERROR, where, message, Exit.HELD)
+        elif issuer.expires < now + life:
+            message = (
+                f"the issuer {issuer.name} expires at {timestamp(issuer.expires)}, before a"
+                f" certificate of {span(life)} would: {source.another_issuer}, or lower `ttl`"
+            )
+            if issuer.truncates and issuer.expires > now + least:
+                yield Finding(Level.WARNING, where, message)  # Vault issues a shorter one
+            else:
+                yield Finding(Level.ERROR, where, message, Exit.HELD)
+        else:
+            yield Finding(Level.OK, where, f"certificates of {source} last {span(life)}")

@@ -1,0 +1,76 @@
+"""Issues a certificate, and lets it through only if clients accept it now."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from bridge.errors import VaultRefused
+from bridge.model.content.payload import Concealed
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.reasons import Reason
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import IssuerDocument
+from bridge.model.versions.labels import CHAIN_EXPIRES, EXPIRES
+from bridge.sources.kind import NewCredential
+from bridge.sources.pki import chain, keystore, requests
+from bridge.sources.pki.checks import clock_difference
+from bridge.sources.pki.source import PkiRole
+
+if TYPE_CHECKING:
+    from bridge.servers.vault import Vault
+
+
+def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[], NewCredential]:
+    """Return the call that issues; what can fail without a certificate fails here.
+
+    The issuer is noted as a poll sees it: two ways to tell could disagree for ever.
+    """
+    passwords = keystore.passwords_of(action.content)
+    issuer = requests.issuer_of(vault, source)
+    if why := source.why_no_certificate(issuer, time.time()):
+        raise VaultRefused(Reason.CERTIFICATE_INVALID, why)
+    issue = partial(requests.issue, vault, source, issuer.issuer, requests.vaults_time(vault))
+    ahead = requests.clock_ahead(vault)
+
+    def make() -> NewCredential:
+        made = issue()
+        try:
+            _must_be_valid(made, ahead)
+            return _completed(made, issuer, action.secret, passwords)
+        except Exception:
+            made.let_go()
+            raise
+
+    return make
+
+
+def _must_be_valid(made: NewCredential, vault_ahead: float) -> None:
+    certificate = chain.read(made.fields["certificate"])
+    path = chain.longest_lived_path(certificate, chain.read_all(made.fields["ca_chain"]))
+    starts, ends = max(map(chain.starts, path)), min(map(chain.ends, path))
+    now = time.time()
+    if starts <= now < ends:
+        return
+    issuer = chain.name(chain.read(made.fields["issuing_ca"]))
+    message = (
+        f"the new certificate from {issuer} is not valid now, but from"
+        f" {timestamp(starts)} to {timestamp(ends)}"
+    )
+    hint = "correct the role's `not_before` or `ttl`, or give it another issuer"
+    if starts <= now + vault_ahead < ends:
+        hint = clock_difference(vault_ahead)
+    raise VaultRefused(Reason.CERTIFICATE_INVALID, message, hint=hint)
+
+
+def _completed(
+    made: NewCredential, issuer: IssuerDocument, alias: str, passwords: Mapping[str, Concealed]
+) -> NewCredential:
+    labels = dict(made.labels)
+    if issuer.expires < moment(labels[EXPIRES]):
+        labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
+    files = {file: keystore.pack(made.fields, alias, each) for file, each in passwords.items()}
+    return replace(made, labels=labels, files=files)
