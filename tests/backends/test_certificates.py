@@ -60,6 +60,19 @@ def _get(task: Task, context: ssl.SSLContext, name: str) -> None:
                 raise ConnectionError("no answer")
 
 
+def accepts(lab, holders: Holders, task: Task, context: ssl.SSLContext, name: str) -> bool | None:
+    """Return whether a client accepts a task under a name."""
+    try:
+        _get(task, context, name)
+    except ssl.SSLCertVerificationError:
+        return False
+    except OSError:
+        if task.id in {serving["ID"] for serving in lab.swarm.tasks(holders.name)}:
+            raise
+        return None  # Swarm has told it to stop, and sends it no more clients
+    return True
+
+
 @pytest.fixture
 def authority(lab) -> Authority:
     return Authority(lab)
@@ -78,15 +91,7 @@ def scene(lab, require, authority, stage) -> Scene:
     names = itertools.cycle(NAMES)
 
     def handshake(task: Task) -> bool | None:
-        try:
-            _get(task, authority.client(), next(names))
-        except ssl.SSLCertVerificationError:
-            return False
-        except OSError:
-            if task.id in {serving["ID"] for serving in lab.swarm.tasks(holders.name)}:
-                raise
-            return None  # Swarm has told it to stop, and sends it no more clients
-        return True
+        return accepts(lab, holders, task, authority.client(), next(names))
 
     return stage(certificates(authority), holders, pause=0.05, log_in=handshake)
 

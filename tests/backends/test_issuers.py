@@ -1,0 +1,282 @@
+"""`check` foresees the PKI engine's answer, and no service gets what clients would refuse."""
+
+from __future__ import annotations
+
+import re
+import time
+from itertools import product
+
+import pytest
+from cryptography import x509
+from requests import HTTPError
+
+from bridge.model.text.times import timestamp
+from bridge.sources.checks import span
+from bridge.sources.pki.checks import check_abilities
+from bridge.sources.pki.source import PkiRole
+from tests.integration.test_certificates import (
+    _FILES,
+    _new_issuer,
+    _role,
+    _section,
+    _serve,
+    _served,
+    pki,  # noqa: F401
+)
+from tests.integration.test_status_in_vault import enable, stored, wait
+from tests.support.granted import grant
+from tests.support.leases import ASKS
+from tests.support.processes import eventually
+
+# ruff: noqa: F811 - the fixture is imported
+
+pytestmark = pytest.mark.backends
+
+DOMAIN = {"allowed_domains": "shop.test"}
+ROLES = [
+    DOMAIN,
+    DOMAIN | {"allow_bare_domains": True, "allow_localhost": False, "allow_ip_sans": False},
+    DOMAIN | {"allow_subdomains": True, "require_cn": False, "allowed_uri_sans": "spiffe://a/*"},
+    DOMAIN | {"allow_subdomains": True, "allow_wildcard_certificates": False},
+    DOMAIN | {"allow_subdomains": True, "cn_validations": "disabled"},
+    DOMAIN | {"allow_subdomains": True, "cn_validations": "email"},
+    {"allowed_domains": "w*.shop.test", "allow_glob_domains": True},
+    {"allow_any_name": True, "allowed_ip_sans_cidr": "10.0.0.0/8"},
+    {"allow_any_name": True, "enforce_hostnames": False},
+    {"allow_any_name": True, "key_type": "any"},
+]
+NAMES = [
+    *("shop.test", "www.shop.test", "WWW.Shop.test", "a.b.shop.test", "*.shop.test", "other.test"),
+    *("w*.shop.test", "a.*.shop.test", "shop_web", "me@shop.test", "me@a.shop.test", "localhost"),
+    *("a.localhost", "\u00e4.shop.test", "evilshop.test"),
+]
+REQUESTS = [
+    *({"common_name": name} for name in (*NAMES, "My Shop")),
+    *({"common_name": "www.shop.test", "alt_names": (name,)} for name in NAMES),
+    {"common_name": "My Shop", "exclude_cn_from_sans": True, "alt_names": ("www.shop.test",)},
+    {"common_name": "other.test", "exclude_cn_from_sans": True, "alt_names": ("www.shop.test",)},
+    {"common_name": "", "alt_names": ("www.shop.test",)},
+    *({"common_name": "localhost", "ip_sans": (ip,)} for ip in ("10.0.0.1", "::1")),
+    *({"common_name": "", "uri_sans": (uri,)} for uri in ("spiffe://a/b/c", "spiffe://b/a")),
+]
+
+
+def _gets_its_names(lab, source):
+    try:
+        answer = lab.vault.put(f"{source.mount}/{source.place}", **source.request[1])
+    except HTTPError:
+        return False
+    certificate = x509.load_pem_x509_certificate(answer["data"]["certificate"].encode())
+    kind = x509.SubjectAlternativeName
+    has = {
+        name.value for e in certificate.extensions if isinstance(e.value, kind) for name in e.value
+    }
+    return has >= {name.encode("idna").decode() for name in source.alt_names} - {"WWW.Shop.test"}
+
+
+def test_check_and_the_engine_agree_on_each_name(lab, pki):
+    for number, role in enumerate(ROLES):
+        lab.vault.put(f"{pki}/roles/r{number}", **{"key_type": "ec", "ttl": "1h", **role})
+    differences = []
+    for number, request in product(range(len(ROLES)), REQUESTS):
+        source = PkiRole(namespace="", mount=pki, role=f"r{number}", **request)
+        findings = list(check_abilities(source, lab.vault.get(f"{pki}/roles/r{number}"), ""))
+        if bool(findings) == _gets_its_names(lab, source):
+            differences.append((number, request, [finding.message for finding in findings]))
+    assert not differences, "\n".join(map(str, differences))
+
+
+def _findings(lab, level, code):
+    findings = lab.json("check", code=code)["findings"]
+    own = (f for f in findings if f["where"] == f"secrets.{lab.name('tls')}")
+    return " ".join(finding["message"] for finding in own if finding["level"] == level)
+
+
+def _count(lab, mount):
+    return len(lab.vault.call("LIST", f"{mount}/certs")["data"]["keys"])
+
+
+def _write_older_policy(lab):
+    """Return today's policy; Vault gets that of a release without the rule for issuers."""
+    printed = lab.json("policy")["policies"][lab.name("policy")]
+    older = "\n".join(line for line in printed.splitlines() if "/issuer/" not in line)
+    lab.vault.policy(lab.name("policy"), re.sub(r'"(alt_names|ttl)" += \[\],?', "", older))
+    return printed
+
+
+def test_a_new_parameter_needs_no_new_policy_but_after_an_older_release(lab, pki):
+    lab.service("web")
+    _serve(lab, pki)
+    printed = _write_older_policy(lab)
+    issued = _count(lab, pki)
+    assert "write the policy again" in _findings(lab, "warning", 0)
+    assert _count(lab, pki) == issued
+    lab.sync()
+
+    section = _section(pki, alt_names=["api.shop.test"], ttl="5h")
+    lab.issued("tls", {"web": {}}, pki=section, files=_FILES)
+    assert "write the policy again" in _findings(lab, "error", 3)
+    assert "write the policy again" in " ".join(lab.cli("sync", code=3).split())
+    lab.vault.policy(lab.name("policy"), printed)
+    lab.cli("check")
+    lab.cli("sync")
+    assert lab.versions("tls_certificate") == {1, 2}
+
+
+@pytest.mark.parametrize(("behavior", "level"), [("err", "error"), ("truncate", "warning")])
+def test_the_roles_max_ttl_replaces_the_mounts(lab, pki, behavior, level):
+    lab.vault.put(f"sys/mounts/{pki}/tune", max_lease_ttl="20h")
+    lab.vault.put(f"{pki}/issuer/first", issuer_name="first", leaf_not_after_behavior=behavior)
+    _role(lab, pki, "web", max_ttl="90h")
+    lab.service("web")
+    _serve(lab, pki, ttl="40h")
+    assert f"last {span(40 * 3600)}" in _findings(lab, "ok", 0)
+    _serve(lab, pki, ttl="60h")
+    code = 3 if level == "error" else 0
+    assert "CN=first expires" in _findings(lab, level, code)
+    lab.cli("sync", code=code)
+
+
+@pytest.fixture
+def below(lab):
+    """Return a function that gives the mount ``pki`` an intermediate of a root in another one."""
+    root = f"root-{lab.prefix}x"
+    lab.vault.put(f"sys/mounts/{root}", type="pki", config={"max_lease_ttl": "100h"})
+
+    def intermediate(mount, root_ttl="90h", **more):
+        own = {"key_type": "ec", "ttl": root_ttl, "issuer_name": "root"}
+        lab.vault.put(f"{root}/root/generate/internal", common_name="root", **own)
+        lab.vault.put(f"{root}/issuer/root", issuer_name="root", leaf_not_after_behavior="permit")
+        crl = f"{lab.vault.address}/v1/{root}/crl"
+        lab.vault.put(f"{root}/config/urls", crl_distribution_points=crl)
+        place = f"{mount}/intermediate/generate/internal"
+        csr = lab.vault.put(place, common_name="middle", key_type="ec")["data"]["csr"]
+        request = {"csr": csr, "common_name": "middle", "ttl": "80h", "format": "pem_bundle"}
+        more["enforce_leaf_not_after_behavior"] = True  # else Vault cuts it to the root's end
+        signed = lab.vault.put(f"{root}/root/sign-intermediate", **request, **more)["data"]
+        bundle = f"{signed['certificate']}\n{signed['issuing_ca']}"
+        imported = lab.vault.put(f"{mount}/intermediate/set-signed", certificate=bundle)["data"]
+        (issuer,) = (id_ for id_, key in imported["mapping"].items() if key)
+        lab.vault.put(f"{mount}/config/issuers", default=issuer)
+        return root, signed["serial_number"]
+
+    yield intermediate
+    lab.vault.unmount(root)
+
+
+@pytest.mark.parametrize("by_root", [False, True])
+def test_a_revoked_issuer_is_named_until_there_is_another(lab, pki, below, by_root):
+    root, serial = below(pki)
+    lab.service("web")
+    _serve(lab, pki)
+    bridge = lab.start()
+    bridge.wait_for("good", version=1)
+    if by_root:
+        lab.vault.put(f"{root}/revoke", serial_number=serial)
+    else:
+        lab.vault.put(f"{pki}/issuer/default/revoke")
+    bridge.wait_for("held", reason="CertificateInvalid")
+    assert "CN=middle is revoked" in _findings(lab, "error", 3)
+    eventually(lambda: "CN=middle is revoked" in lab.status(code=None)["tls"]["message"])
+    said = lab.run("rotate", lab.name("tls"), "--wait", "--timeout", "3s", code=3).stderr
+    assert "CN=middle is revoked" in " ".join(said.split())
+    _new_issuer(lab, pki, "second")
+    bridge.wait_for("good", version=2)
+    assert _served(lab).issuer.rfc4514_string() == "CN=second"
+
+
+def test_under_an_older_policy_a_revoked_issuer_is_no_outage(lab, pki, below):
+    below(pki)
+    lab.service("web")
+    _serve(lab, pki)
+    _write_older_policy(lab)
+    lab.vault.put(f"{pki}/issuer/default/revoke")
+    assert "use another issuer" in lab.json("sync", code=3)["secrets"][0]["message"]
+
+
+def test_openbaos_bounds_are_foreseen(lab, pki):
+    if "not_after_bound" not in lab.vault.get(f"{pki}/roles/web"):
+        pytest.skip("HashiCorp Vault has no such keys")
+    lab.service("web")
+    _serve(lab, pki)
+    for key, hours in (("not_after_bound", 5), ("not_before", 1)):
+        _role(lab, pki, "web", **{key: timestamp(time.time() + hours * 3600)})
+        assert key in _findings(lab, "error", 3)
+        assert key in lab.json("sync", code=3)["secrets"][0]["message"]
+    _role(lab, pki, "web", not_before="")
+    lab.cli("check")
+    lab.cli("sync")
+
+
+def test_a_chain_that_runs_out_is_named_and_nothing_invalid_is_issued(lab, pki, below):
+    lab.service("web")
+    _serve(lab, pki, revoke=True)
+    below(pki, root_ttl="25s")
+    ends = time.time() + 25
+    assert "CN=root expires" in _findings(lab, "error", 3)
+    bridge = lab.start()
+    bridge.wait_for("good", version=1)
+    bridge.wait_for("held", reason="LeaseEnding")
+    bridge.wait_for("held", reason="CertificateInvalid")
+    assert time.time() > ends - 5
+    assert "CN=root" in lab.status(code=3)["tls"]["message"]
+    assert len(bridge.lines("minted")) == 1
+    _new_issuer(lab, pki, "second")
+    bridge.wait_for("good", version=2)
+    bridge.wait_for("certificate_revoked", version=1)
+
+
+def test_a_name_that_the_chain_forbids_is_not_issued(lab, pki, below):
+    below(pki, permitted_dns_domains="api.shop.test")
+    lab.service("web")
+    _serve(lab, pki)
+    assert "CN=middle forbid www.shop.test" in _findings(lab, "error", 3)
+    lab.cli("sync", code=3)
+    _serve(lab, pki, common_name="a.api.shop.test")
+    lab.cli("sync")
+
+
+@pytest.mark.parametrize("shift", ["-2h", "+12h"])
+def test_a_wrong_clock_is_named(lab, pki, shift):
+    lab.issued("tls", {}, pki=_section(pki), files=_FILES)
+    grant(lab)
+    for command in ("check", "sync"):
+        process = lab.start(command, within=("faketime", "-f", shift), DONT_FAKE_MONOTONIC="1")
+        assert process.wait() == 3
+        assert "Vault's clock is" in process.log.read_text()
+    assert not lab.versions("tls_certificate")
+
+
+@pytest.mark.parametrize("revoke", [False, True])
+def test_a_certificate_that_stays_valid_is_reported_and_not_waited_for(lab, pki, revoke):
+    _role(lab, pki, "web", no_store=True)
+    lab.service("web")
+    lab.vault.write(lab.mount, ASKS, why="first")
+    lease = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ASKS}}
+    lab.issued("tls", {"web": {}}, pki=_section(pki, revoke=revoke), files=_FILES, lease=lease)
+    enable(lab, lab.mount)
+    bridge = lab.start()
+    bridge.wait_for("good", version=1)
+    (first,) = lab.status()["tls"]["leases"]
+    leaked = lab.swarm.read(lab.name("web"), lab.name("tls_certificate"))[0]
+    lab.vault.write(lab.mount, ASKS, why="leaked")
+    said = wait(lab, "--until", "unused", "--instance", lab.name("bridge"), path=ASKS)
+    assert f"({first['serial']}) is still valid until {first['lease_ends']}" in " ".join(
+        said.split()
+    )
+    former = {
+        "version": 1,
+        "serial": first["serial"],
+        "expires": first["lease_ends"],
+        "former": True,
+    }
+    assert stored(lab, "tls")["certificates"][1] == former
+    bridge.stop()
+    lab.cli("sync")
+    failures = [line["message"] for line in bridge.lines("failed")]
+    assert [first["lease_ends"] in message for message in failures] == [True] * revoke
+
+    lab.vault.put(f"{pki}/revoke", certificate=leaked)
+    assert lab.vault.get(f"{pki}/cert/{first['serial']}")["revocation_time"]
+    lab.cli("sync")
+    assert [each["version"] for each in stored(lab, "tls")["certificates"]] == [2]
