@@ -10,6 +10,7 @@ import pytest
 
 from bridge.errors import NotFound
 from tests.contract.sides import SwarmSide
+from tests.support.fakes import LATE
 
 
 def test_each_change_of_a_docker_secret_is_told(side: SwarmSide) -> None:
@@ -37,6 +38,23 @@ def test_each_change_of_a_service_is_told_and_each_state_of_its_update(side: Swa
     side.until(lambda: ("service", "update", service) in side.told())
     side.remove(service)
     side.until(lambda: ("service", "remove", service) in side.told())
+
+
+def test_a_task_that_crashes_after_its_update_is_not_told(side: SwarmSide) -> None:
+    """Nor is the task that replaces it: only a read of the tasks shows a late crash."""
+    side.secret("db")
+    side.secret("bad", LATE)
+    service = side.deploy("api", "db", 1)
+    side.roll(service, "bad")
+    side.until_state(service, "completed")
+    index = side.index(service)
+    side.pass_by()
+    side.until(lambda: not side.told())
+    before = {task["ID"] for task in side.tasks(service)}
+    side.until(lambda: not side.running(service).keys() <= before)
+    assert any(task["Status"]["State"] == "failed" for task in side.holders(service, "bad"))
+    assert ("service", "update", service) not in side.told()
+    assert side.index(service) == index
 
 
 def test_a_config_is_told_with_its_name(side: SwarmSide) -> None:
