@@ -71,6 +71,8 @@ class Bench:
         alone: Whether no bridge ever acted beside another, or on what it saw too long ago.
         former: The world that the latest cycle saw.
         plan: The plan of the latest cycle.
+        reads_anew: Whether the latest cycle read both servers, and used no late or stale answer.
+        has_trouble: Whether a write of the running cycle is made to go wrong.
         fence: What the bridge finds when it makes sure that it leads.
         refuted: Names of the services that do not pass their verification.
         said: All that was logged.
@@ -88,6 +90,8 @@ class Bench:
         self.swarm = FakeSwarm(self.clock, nodes=3)
         self.former: World | None = None
         self.plan: Plan | None = None
+        self.reads_anew = True
+        self.has_trouble = False
         self.fence = True
         self.refuted: set[str] = set()
         self._processes: dict[str, Process] = {}
@@ -147,7 +151,7 @@ class Bench:
     def cycle_on_a_stale_read(self) -> None:
         """Run a cycle on what the latest one could read."""
         self.alone = False
-        self._run(self.process().step_on_a_stale_read)
+        self._run(self.process().step_on_a_stale_read, reads_anew=False)
 
     def cycle_with_late_answers(self, late: Iterable[str]) -> None:
         """Run a cycle on the swarm as it is, and on answers of Vault of different ages.
@@ -159,9 +163,10 @@ class Bench:
         ages = dict(zip(self.desired.sources, late, strict=False))
         former = [source for source, age in ages.items() if age == "former"]
         unread = [source for source, age in ages.items() if age == "none"]
-        self._run(partial(self.process().step_with_late_answers, former, unread))
+        self._run(partial(self.process().step_with_late_answers, former, unread), reads_anew=False)
 
-    def _run(self, step: Callable[[], Step]) -> Plan:
+    def _run(self, step: Callable[[], Step], *, reads_anew: bool = True) -> Plan:
+        self.reads_anew = reads_anew
         for event in self.swarm.happened():
             for process in self._processes.values():
                 process.reconciler.follower.heard(event)
@@ -172,6 +177,7 @@ class Bench:
             self.verdicts.check()
             if len(self.swarm.writes) > writes:
                 self.the_bridge_has_written()
+            self.a_cycle_has_ended()
         self._left, self._latest = self.swarm.contents(), self.clock()
         return plan
 
@@ -186,6 +192,9 @@ class Bench:
 
     def the_bridge_has_written(self) -> None:
         """Judge the swarm after a cycle that changed it, also one that crashed."""
+
+    def a_cycle_has_ended(self) -> None:
+        """Take note of the state after any cycle, also one that crashed."""
 
     # --- time and trouble ------------------------------------------------------------------------
 
@@ -244,12 +253,14 @@ class Bench:
     def cycle_with_trouble(self, after: int, done: bool, error: BaseException) -> None:
         """Let one write go wrong, before or after it is carried out; the next ones do not."""
         self.trouble_in(after, done, error)
+        self.has_trouble = True
         try:
             self.cycle()
         except Crash:
             self.restart()
         finally:
             self.no_trouble()
+            self.has_trouble = False
 
     def engine_restarts(self, after: int, unseen: int) -> None:
         """Let the engine answer no more from some write on; nobody hears what happens meanwhile.
@@ -264,8 +275,10 @@ class Bench:
                 raise SwarmUnreachable("the engine does not answer")
 
         self.swarm.trouble = trouble
+        self.has_trouble = True
         self.cycle()
         self.no_trouble()
+        self.has_trouble = False
         for _ in range(unseen):
             self.tick()
         self.swarm.happened()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
 from dataclasses import replace
 from typing import cast
 
@@ -20,10 +19,13 @@ from bridge.model.configuration.desired import (
     Waves,
 )
 from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.window import Window
+from bridge.model.stored.marks import FAILURES
 from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LATE_ANSWERS
+from tests.model.ledger import Ledger
 from tests.model.promises import Promises, held_by
 from tests.model.runs import EITHER, step, tuples
 from tests.support.fakes import FIRST, LATE, POISON, Crash, Json
@@ -33,6 +35,8 @@ WAVES: list[Waves] = [(), (("b",),), (("[ac]",), ("b",))]
 TIMEOUT = 20.0
 CANARY = "c4n4ry"
 """In every value that is good."""
+
+BAD = (POISON, LATE, FIRST)
 
 
 class Machine(Promises):
@@ -44,17 +48,25 @@ class Machine(Promises):
 
     def __init__(self) -> None:
         super().__init__()
+        self.ledger = Ledger(self.clock, self.vault, self.swarm)
         self.ids: dict[str, str] = {}
         self.kept: set[tuple[str, str]] = set()
         self.failed: set[str] = set()
         self.values = 0
 
     def tick(self) -> None:
+        self.ledger.update()
         super().tick()
+        self.ledger.update()
         refuted = {self.ids[name] for name in self.refuted if self.desired.verify}
         for task in self.swarm.tasks():
             if task["Status"]["State"] == "failed" or task["ServiceID"] in refuted:
                 self.failed |= held_by(task)
+
+    @property
+    def operator(self) -> Operator:
+        """Whoever uses the command line."""
+        return Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
 
     @step(
         actions=tuples(["rollback", "pause", "continue"], 3),
@@ -164,7 +176,8 @@ class Machine(Promises):
     @step(path=["db", "key"], kind=["good"] * 3 + [POISON, LATE])
     def rotate(self, path: str, kind: str) -> None:
         self.values += 1
-        self.vault.write(path, f"{CANARY}-{self.values}." if kind == "good" else kind)
+        password = f"{CANARY}-{self.values}." if kind == "good" else kind
+        self.ledger.write(path, {"password": password})
 
     @step(path=["db", "key"], kind=["good", POISON, LATE, FIRST])
     def a_whole_rotation(self, path: str, kind: str) -> None:
@@ -183,6 +196,59 @@ class Machine(Promises):
     @step(path=["db", "key"], back=range(3))
     def destroyed(self, path: str, back: int) -> None:
         self.vault.destroy(path, self.vault.current(path) - back)
+
+    @step(
+        path=["db", "key"],
+        hold=["pause", "approval", "window", "wave"],
+        destroy=EITHER,
+        undelete=EITHER,
+    )
+    def withdrawn_while_held(self, path: str, hold: str, destroy: bool, undelete: bool) -> None:
+        """I15: a version is mirrored and waits; it is withdrawn, and then the wait ends."""
+        configured = self.desired
+        self._begin_hold(path, hold)
+        self.rotate(path, "good")
+        self.time_passes(3)
+        (self.destroyed if destroy else self.deleted)(path, 0)
+        self._end_hold(path, hold)
+        self.time_passes(8)
+        if undelete:
+            self.undeleted(path, 0)
+            self.time_passes(8)
+        self.desired = configured
+
+    def _begin_hold(self, path: str, hold: str) -> None:
+        rollout = self.desired.rollout
+        if hold == "pause":
+            self.pause(path)
+        elif hold == "approval":
+            self.desired = replace(self.desired, max_services=1)
+        elif hold == "window":
+            opens = int(self.clock() + 4) // 60 + 1
+            window = Window(frozenset(range(7)), opens % 1440, (opens + 60) % 1440)
+            self.desired = replace(self.desired, rollout=replace(rollout, windows=(window,)))
+        elif not rollout.waves:
+            self.desired = replace(self.desired, rollout=replace(rollout, waves=(("b",),)))
+
+    def _end_hold(self, path: str, hold: str) -> None:
+        """A wave's wait ends by itself."""
+        with contextlib.suppress(WishRefused):
+            if hold == "pause":
+                self.operator.resume(path, "")
+            elif hold == "approval":
+                self.operator.approve(path, "")
+        if hold == "window":
+            self.seconds_pass(60 - int(self.clock()) % 60)
+
+    @step(path=["db", "key"], after=[0, 3, 20], seconds=[4, 14])
+    def a_late_crash(self, path: str, after: int, seconds: int) -> None:
+        """I16: a value passes the bake, and some time later tasks crash on it."""
+        self.rotate(path, "good")
+        self.seconds_pass(30, rest=1)
+        self.seconds_pass(after)
+        values = self.ledger.writes_to(path)[-1].values
+        self.swarm.rejected.update(value.text for value in values if value.field == "password")
+        self.time_passes(seconds)
 
     @step(path=["db", "key"], again=EITHER)
     def gone(self, path: str, again: bool) -> None:
@@ -237,14 +303,27 @@ class Machine(Promises):
         do=["rollback", "retry", "resume", "resync"],
     )
     def wish(self, name: str, do: str) -> None:
-        operator = Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
-        ask: Callable[..., str] = getattr(operator, do)
         with contextlib.suppress(WishRefused):
-            _ = ask(name, None, "") if do == "rollback" else ask(name, "")
+            if do == "rollback":
+                self.operator.rollback(name, None, "")
+                self.a_rollback_is_requested(name, by_name=False)
+            else:
+                getattr(self.operator, do)(name, "")
+
+    @step(name=["db", "key"], back=range(1, 3))
+    def rolled_back_to(self, name: str, back: int) -> None:
+        """``--to`` with the name of a Docker secret, which may be any that is left."""
+        for version in self.look().mirrors_of("default", name)[back : back + 1]:
+            with contextlib.suppress(WishRefused):
+                self.operator.rollback(name, version.docker_name, "")
+                self.a_rollback_is_requested(name, by_name=True)
+
+    def a_rollback_is_requested(self, name: str, *, by_name: bool) -> None:
+        """Take note of a request that was accepted."""
 
     @step(name=["", "db", "key"])
     def pause(self, name: str) -> None:
-        Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock).pause(name, "")
+        self.operator.pause(name, "")
 
     @step(name=list(NAMES))
     def rolled_back_by_hand(self, name: str) -> None:
@@ -275,6 +354,19 @@ class Machine(Promises):
         """A stack is removed and deployed again: nothing of a service is left but its name."""
         (self.ids[name],) = self.deploy_again([self.ids[name]], replicas, away, same=same)
 
+    @step(path=["db", "key"], away=[1, 8])
+    def a_failed_service_is_removed(self, path: str, away: int) -> None:
+        """I15: its stack is removed as soon as a version has failed on it, and deployed again."""
+        self.rotate(path, POISON)
+        for _ in range(12):
+            self.time_passes(1)
+            for newest in self.look().mirrors_of("default", path)[:1]:
+                for name, service_id in self.ids.items():
+                    mark = newest.asides.get(service_id)
+                    if mark and mark.by in FAILURES:
+                        self.deployed_again(name, replicas=1, away=away, same=False)
+                        return
+
     @step(path=["db", "key"], replicas=range(4), same=EITHER)
     def all_deployed_again_after_a_rollback(self, path: str, replicas: int, same: bool) -> None:
         """What an operator went back to has no user for a while."""
@@ -296,6 +388,7 @@ class Machine(Promises):
     @step()
     def all_are_cured(self) -> None:
         self.swarm.sick.clear()
+        self.swarm.rejected.clear()
         self.refuted.clear()
 
     @step(name=list(NAMES), image=EITHER)

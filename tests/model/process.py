@@ -23,6 +23,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.vault.folder import Unit
 from bridge.model.versions.source import Source
+from bridge.observe.vault.trigger import Writes
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
@@ -114,6 +115,10 @@ class Process:
             self._watcher.late = set()
             self.reconciler.follower.forget()
 
+    def trigger(self, path: str, created: str) -> None:
+        """Do as the thread does that finds a write to ``poll.trigger``."""
+        self._watcher.fire(Writes(created, frozenset((path,)), everything=False))
+
     def _now(self) -> float:
         return self._stopped_at or self._bench.clock()
 
@@ -182,6 +187,9 @@ class _EagerWatcher(VaultWatcher):
     def catch_up(self) -> None:
         self._schedule.all_due(self._clock.boot())
         super().catch_up()
+
+    def fire(self, writes: Writes) -> None:
+        self._fire(writes)
 
     def _ask(self, vault: Vault, unit: Unit) -> None:
         if any(source in self.late for source in unit):

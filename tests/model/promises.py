@@ -37,7 +37,7 @@ class Promises(Bench):
     def __init__(self) -> None:
         super().__init__()
         self.in_flight: dict[str, Update] = {}
-        self.swarm.seen_update = self.verdicts.kept(self.an_update_is_sent)
+        self.swarm.seen_update = self.verdicts.kept(self._judge_update)
         self.swarm.seen_removal = self.verdicts.kept(self.a_version_is_removed)
 
     def tick(self) -> None:
@@ -68,6 +68,14 @@ class Promises(Bench):
                 if not record.get("done") or (deferred and unproven):
                     found |= {ref["SecretID"] for ref in record.get("before", ())}
         return found
+
+    def _judge_update(self, service_id: str, before: Json, after: Json) -> None:
+        if ids(before) != ids(after):
+            self.a_file_is_changed(service_id, before, after)
+        self.an_update_is_sent(service_id, before, after)
+
+    def a_file_is_changed(self, service_id: str, before: Json, after: Json) -> None:
+        """Judge an update by its Docker secrets, before it is carried out."""
 
     def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
         """I2, and I3: never for nothing; one label may change alone, to wake a hung updater.

@@ -11,10 +11,12 @@ import pytest
 
 from bridge.model.configuration.desired import Content, FileFields, Format, Mapping
 from bridge.model.versions.labels import PREFIX, UNUSED
+from tests.model.claims import Claims
 from tests.model.machine import CANARY, Machine
 from tests.model.promises import frame, held_by, ids
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.test_model import Model
+from tests.model.withdrawals import Withdrawals
 from tests.support.fakes import LATE, POISON
 from tests.support.fakes.cluster import ended
 from tests.support.fakes.store import replicas_of, secrets_of
@@ -22,29 +24,33 @@ from tests.support.fakes.store import replicas_of, secrets_of
 FILES = {"a": {"u": "user", "p": "password"}, "b": {"p": "password"}}
 """The files of ``db`` that each service has, by target."""
 
+APART = {"a": {"u": "user"}, "b": {"p": "password"}}
+"""The same where a service takes only the file that a rotation leaves as it is."""
+
 
 def content(*files):
     raw = tuple((file, Content(format=Format.RAW, field=file)) for file in files)
     return Content(format=Format.FILES, files=raw)
 
 
-class Files(Machine):
+class Files(Claims, Withdrawals):
     """``db`` has two files, and ``key`` one; a new version may change any of their fields."""
 
     trouble_ends, services_recover = Model.trouble_ends, Model.services_recover
-    left_behind, crashes, current_value = Model.left_behind, Model.crashes, Model.current_value
+    crashes, current_value = Model.crashes, Model.current_value
 
     def __init__(self):
         super().__init__()
         self.fields = {"db": {"user": "first user"}, "key": {"user": "first user"}}
 
-    @step(**Machine.begin.choices, skips=[True, True, False])
-    def begin(self, skips, **arguments):
+    @step(**Machine.begin.choices, skips=[True, True, False], apart=EITHER)
+    def begin(self, skips, apart=False, **arguments):
+        self.files = APART if apart else FILES
         super().begin(**arguments)
         db, key = self.desired.secrets
         services = tuple(
             Mapping(name, tuple(FileFields(target, file=file) for target, file in files.items()))
-            for name, files in FILES.items()
+            for name, files in self.files.items()
         )
         db = replace(db, content=content("user", "password"), services=services)
         rollout = replace(self.desired.rollout, skips_unchanged=skips)
@@ -54,7 +60,7 @@ class Files(Machine):
         self.values += 1
         fields = self.fields[path]
         fields[field] = f"{CANARY}-{self.values}." if kind == "good" else kind
-        self.vault.write(path, fields["password"], user=fields["user"])
+        self.ledger.write(path, fields)
 
     @step(path=["db", "key"], kind=["good", "good", POISON, LATE], seconds=[0, 3, 12])
     def the_other_field_is_patched(self, path, kind, seconds):
@@ -77,7 +83,7 @@ class Files(Machine):
         held = {(self.label(i, "secret"), self.label(i, "version")) for i in ids(after)}
         assert len(held) == len(dict(held)), after
         for ref in secrets_of(after["TaskTemplate"]):
-            if file := FILES.get(after["Name"], {}).get(ref["File"]["Name"]):
+            if file := self.files.get(after["Name"], {}).get(ref["File"]["Name"]):
                 assert self.label(ref["SecretID"], "file") == file
 
     def the_bridge_has_written(self):
@@ -97,9 +103,16 @@ class Files(Machine):
         raw = self.swarm.service(self.ids[name])
         refs = secrets_of(raw["Spec"]["TaskTemplate"])
         has = {ref["File"]["Name"]: self.swarm.value(ref["SecretID"]) for ref in refs}
-        wanted = {target: self.fields["db"][file] for target, file in FILES.get(name, {}).items()}
+        wanted = {
+            target: self.fields["db"][file] for target, file in self.files.get(name, {}).items()
+        }
         wanted |= {} if name == "a" else {"key": self.fields["key"]["password"]}
         return has == wanted and len(self.up_to_date(raw)) == replicas_of(raw)
+
+    def left_behind(self):
+        """Return those that lack the current password, and are to have it."""
+        takes_no_password = [("a", "db")] if self.files is APART else []
+        return [pair for pair in Model.left_behind(self) if pair not in takes_no_password]
 
     def left_without_cause(self):
         """Return what is left behind though no task failed on a file of the newest version."""
@@ -119,6 +132,10 @@ class Files(Machine):
             self.rotate(path, "good")
         self.cycles_come_to_rest()
         self.all_is_current()
+        for path in ("db", "key"):
+            self.the_rotation_is_done(path)
+        if self.desired.rollout.skips_unchanged:
+            self.a_leak_is_cleared_up()
 
         def specs():
             services = (self.swarm.service(self.ids[name]) for name in "bc")
@@ -132,6 +149,23 @@ class Files(Machine):
         assert (specs() == before) == (self.desired.rollout.skips_unchanged or not before)
         self.idle_cycles_write_nothing(10)
         assert not self.look().strays
+
+    def a_leak_is_cleared_up(self):
+        """I15: the password alone is rotated, and its former version destroyed."""
+        leaked = self.ledger.writes_to("db")[-1]
+        self.rotate("db", "good")
+        self.cycles_come_to_rest()
+        self.the_rotation_is_done("db")
+        self.vault.destroy("db", leaked.number)
+        self.cycles_come_to_rest()
+        if not self.wait_succeeds("db"):
+            return  # no task has tried the new password
+        needed = self.rollback_targets(deferred=True)
+        for raw in self.swarm.services():
+            needed |= ids(raw["Spec"]) | ids(raw.get("PreviousSpec"))
+        files = (self.ledger.files[secret_id] for secret_id in self.ledger.present - needed)
+        left = [file.name for file in files if file.write is leaked and file.value.field != "user"]
+        assert not left, f"{left} is destroyed in Vault, and stays though nothing needs it"
 
     def all_is_current(self):
         assert all(map(self.has_current_values, self.ids)), self.plan

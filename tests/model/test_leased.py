@@ -13,12 +13,16 @@ from typing import Any
 
 import pytest
 
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import instant
+from bridge.model.text.times import instant, moment
 from bridge.model.versions.labels import ACCESSOR, LEASE
+from bridge.report.vault_status.documents import Version
+from bridge.report.vault_status.verdict import Goal
 from bridge.sources.database.source import DatabaseRole
 from tests.model.bench import LONGEST_PAUSE
 from tests.model.leased import (
@@ -32,6 +36,7 @@ from tests.model.leased import (
 )
 from tests.model.promises import held_by, ids
 from tests.model.runs import in_batches, run, run_batch
+from tests.model.status import Status
 from tests.support.fakes import LATE, POISON
 from tests.support.fakes.cluster import ended
 from tests.support.fakes.leases import VALID_AFTER, Lease
@@ -95,6 +100,45 @@ class LeasedModel(LeasedMachine):
         expires_soon = self.credential(unused).ends <= self.clock() + 2 * TIMEOUT
         return bool(newer) and expires_soon
 
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        super().a_plan_is_made(world, plan)
+        if self.reads_anew:
+            self.verdicts.kept(self.what_is_said_is_true)(world, plan)
+
+    def what_is_said_is_true(self, world: World, plan: Plan) -> None:
+        """I16: ``Synced``, and exit 0 of ``wait`` for the path of ``rotate_on``."""
+        used = self.in_specs_or_tasks(self.nodes_down())
+        generations = [mirror for mirror in self.look().mirrors if mirror.leased]
+        dead = [m for m in generations if m.id in used and self.is_long_invalid(m)]
+        for mirror in dead:
+            assert not self.is_reported_synced(mirror.secret), f"Synced on {mirror.docker_name}"
+
+        request = self.request()
+        answering = [m for m in generations if self.is_issued_by_us(m.secret)]
+        former = [m for m in answering if self.credential(m).started < int(moment(request.created))]
+        against_running = [m for m in answering if m in dead or (m in former and m.id in used)]
+        against_unused = [mirror for mirror in former if self.is_valid(mirror)]
+        if against_running or against_unused:  # else any verdict is true, and costs time
+            status = Status(self.desired, world, plan)
+            goal = Goal("kv/go", request, request, until_unused=not against_running)
+            names = [mirror.docker_name for mirror in against_running or against_unused]
+            assert not status.is_done(goal), f"`wait` is done in spite of {names}: {goal}"
+
+    def request(self) -> Version:
+        """Return the current version of the path of ``rotate_on``."""
+        number = self.vault.current("go")
+        return Version(number, self.vault.documents["go"]["versions"][str(number)]["created_time"])
+
+    def is_long_invalid(self, mirror: SecretVersion) -> bool:
+        """Tell whether a credential ended before the latest round of look-ups."""
+        return not self.is_valid(mirror) and self.credential(mirror).ends < self.clock() - 1
+
+    def in_specs_or_tasks(self, absent: Collection[str]) -> set[str]:
+        """Return the ids of what specs and unfinished tasks refer to; see ``in_use``."""
+        tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
+        specs = (ids(raw["Spec"]) for raw in self.swarm.services())
+        return set[str]().union(*specs, *map(held_by, tasks))
+
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of what specs, open rollouts and unfinished tasks refer to.
 
@@ -103,9 +147,7 @@ class LeasedModel(LeasedMachine):
         Args:
             absent: Ids of the nodes whose tasks do not count.
         """
-        tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
-        specs = (ids(raw["Spec"]) for raw in self.swarm.services())
-        return (self.rollback_targets() - self._retired).union(*specs, *map(held_by, tasks))
+        return (self.rollback_targets() - self._retired) | self.in_specs_or_tasks(absent)
 
     @staticmethod
     def none_runs_on(mirror: SecretVersion, view: SwarmView) -> bool:
@@ -307,6 +349,10 @@ class LeasedModel(LeasedMachine):
                 own = {m.id for m in view.mirrors_of("default", name)}
                 assert held & own == {newest.id}, (service, self.plan)
         self.nothing_is_kept_of_services_that_are_gone()
+        if all(service.desired_tasks for service in view.services):
+            goal = Goal("kv/go", self.request(), self.request(), until_unused=True)
+            status = Status(self.desired, self.former, self.plan)
+            assert status.is_done(goal), status.verdicts(goal)
         assert not view.wishes, view.wishes
         self.idle_cycles_write_nothing(35)
         assert self.leases.leases.keys() <= {m.leased.lease for m in view.mirrors if m.leased}

@@ -6,8 +6,6 @@ invariants hold after each step, and once the trouble ends everything comes to r
 
 from __future__ import annotations
 
-from typing import cast
-
 import pytest
 
 from bridge.errors import VaultRefused
@@ -18,20 +16,18 @@ from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import state_config_name
-from bridge.operate.requests import Operator
-from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LONGEST_WORK
-from tests.model.machine import CANARY, NAMES, TIMEOUT, Machine
+from tests.model.claims import Claims
+from tests.model.machine import BAD, CANARY, NAMES, TIMEOUT
 from tests.model.promises import ids
 from tests.model.runs import in_batches, run, run_batch
+from tests.model.withdrawals import Withdrawals
 from tests.support.fakes import FIRST, LATE, POISON
 from tests.support.fakes.store import replicas_of
 
-BAD = (POISON, LATE, FIRST)
 
-
-class Model(Machine):
+class Model(Claims, Withdrawals):
     """What must hold, whatever happens.
 
     Attributes:
@@ -168,6 +164,8 @@ class Model(Machine):
         view = self.look()
         assert not self.left_behind(), self.plan
         assert all(self.is_reported_synced(path) for path in ("db", "key")), self.plan
+        for path in ("db", "key"):
+            self.the_rotation_is_done(path)
         self.idle_cycles_write_nothing(10)
         kept = [*self.swarm.secrets(), self.swarm.config(state_config_name("default"))]
         assert CANARY not in self.said.getvalue() + repr(kept) + repr(self.plan)  # I6
@@ -187,16 +185,14 @@ class Model(Machine):
 
     def trouble_ends(self) -> None:
         """Machines come back, services are cured, pauses end."""
-        self.swarm.sick.clear()
-        self.refuted.clear()
+        self.all_are_cured()
         self.swarm.unplaced.clear()
         self.swarm.imageless.clear()
         for node in ("n2", "n3"):
             self.swarm.node_up(node)
-        operator = Operator(cast("Swarm", self.swarm), self.desired, clock=self.clock)
         self.seconds_pass(3)  # a rollback by hand can be resumed only once it was seen
         for _ in ("pauses", "rollbacks"):
-            operator.resume("", "")
+            self.operator.resume("", "")
 
     def services_recover(self) -> None:
         """I8, I10: without help, each service gets the current version unless a task failed on it.
@@ -422,4 +418,18 @@ def test_an_update_keeps_its_place_when_an_operator_rolls_its_version_back():
     model.begin(("pause", "pause", "continue"), (1, 3, 1), **settings)
     model.answers_of_vault_come_late(("new", "former"))
     model.all_deployed_again_after_a_rollback("key", replicas=3, same=True)
+    model.teardown()
+
+
+def test_the_retry_of_a_blocked_rollout_has_its_whole_timeout() -> None:
+    """A task that was lost with its node must not keep the time of the first attempt running."""
+    model = Model()
+    settings = {"in_flight": 1, "everybody": True, "lags": True, "keep": 1, "verified": True}
+    model.begin(("pause", "continue", "rollback"), (2, 2, 0), **settings)
+    model.cannot_be_started("b", image=True)
+    model.a_node_dies("n3")
+    model.a_rotation_that_cannot_be_started("a", times=2)
+    model.time_passes(12)
+    model.away(1)
+    model.the_engine_restarts(after=2, unseen=2)
     model.teardown()

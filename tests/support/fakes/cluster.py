@@ -18,7 +18,7 @@ _ENDED = frozenset(("shutdown", "failed", "rejected"))
 _HISTORY = 5
 _LATE_AGE = 3.0
 
-_EXIT = "task: non-zero exit (3)"
+EXIT = "task: non-zero exit (3)"
 _GONE = "starting container failed: unable to get secret from secret store: secret {} not found"
 _OWNER = 'starting container failed: strconv.Atoi: parsing "{}": invalid syntax'
 
@@ -33,6 +33,7 @@ class Cluster:
         unplaced: Names of services whose new tasks no node takes.
         imageless: Names of services whose image is on no node.
         slow: Names of services whose tasks take long to start.
+        rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: What processes of tasks were started with: ids of a service and of a Docker secret.
     """
 
@@ -45,6 +46,7 @@ class Cluster:
         self.unplaced: set[str] = set()
         self.imageless: set[str] = set()
         self.slow: set[str] = set()
+        self.rejected: set[str] = set()
         self.started: set[tuple[str, str]] = set()
         self._since: dict[str, float] = {}
         self._kept: set[tuple[str, str]] = set()
@@ -116,7 +118,7 @@ class Cluster:
             self._say(task, "rejected", "No such image: i")
         elif state == "running":
             if self._fails(task):
-                self._say(task, "failed", _EXIT)
+                self._say(task, "failed", EXIT)
         elif task["DesiredState"] == "running" and not self._is_starting(task):
             error = self._refusal(task)
             if error:
@@ -141,7 +143,7 @@ class Cluster:
                     return _OWNER.format(owner)
             if DUD in self._store.data[ref["SecretID"]].decode():
                 self._started(task)
-                return _EXIT
+                return EXIT
         return ""
 
     def _started(self, task: Json) -> None:
@@ -156,7 +158,7 @@ class Cluster:
         held = {self._store.data[r["SecretID"]].decode() for r in secrets_of(task["Spec"])}
         service = self._store.services.get(task["ServiceID"])
         ill = service is not None and service["Spec"]["Name"] in self.sick and age <= 1
-        bad = POISON in held or (FIRST in held and task["Slot"] == 1)
+        bad = POISON in held or (FIRST in held and task["Slot"] == 1) or bool(held & self.rejected)
         return ill or bad or (LATE in held and age >= _LATE_AGE)
 
     def _keep(self, task: Json) -> None:

@@ -55,6 +55,7 @@ class FakeSwarm:
         imageless: Names of services whose image is on no node.
         slow: Names of services whose tasks take long to start.
         asked: What was looked at, one by one.
+        rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: What processes of tasks were started with, see ``Cluster``.
     """
 
@@ -76,6 +77,7 @@ class FakeSwarm:
         self.unplaced = self._cluster.unplaced
         self.imageless = self._cluster.imageless
         self.slow = self._cluster.slow
+        self.rejected = self._cluster.rejected
         self.started = self._cluster.started
 
     def contents(self) -> bytes:

@@ -1,0 +1,233 @@
+"""I16: what the bridge says of KV secrets is true, by the ledger.
+
+That is ``Synced``, ``unused`` in conditions and labels, the documents for Vault, and the verdict
+of ``wait`` on these.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+
+from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import State
+from bridge.report.vault_status.documents import SECRETS, Version
+from bridge.report.vault_status.verdict import Goal
+from tests.model.bench import LONGEST_PAUSE
+from tests.model.ledger import Value, Write
+from tests.model.machine import BAD, Machine
+from tests.model.promises import ids
+from tests.model.runs import step
+from tests.model.status import Status
+from tests.support.fakes import Json
+from tests.support.fakes.store import replicas_of
+
+DELAY = 10.0
+"""Seconds for which the bridge may miss that tasks of a recently rotated service fail."""
+
+RECENT = 300.0
+"""Seconds for which a service counts as recently rotated after the bridge replaced a file."""
+
+WHOLE_READ = 60.0 + LONGEST_PAUSE
+"""The delay for other services."""
+
+
+class Claims(Machine):
+    """A machine in which each statement of the bridge is judged when it is made."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._marked: set[Write] = set()
+        self._false_since: dict[str, float] = {}
+        self._judged_at = 0.0
+        self._questions = itertools.count(1)
+        self._question = ""
+        self._rotated_at: dict[str, float] = {}
+
+    def a_file_is_changed(self, service_id: str, before: Json, after: Json) -> None:
+        super().a_file_is_changed(service_id, before, after)
+        if ids(before) - ids(after):
+            self._rotated_at[service_id] = self.clock()
+
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        super().a_plan_is_made(world, plan)
+        self.ledger.update()
+        self._marked = set(self.ledger.marked_unused)
+        if self.reads_anew:
+            self.verdicts.kept(self._judge_cycle)(plan)
+
+    def a_cycle_has_ended(self) -> None:
+        super().a_cycle_has_ended()
+        self.ledger.update()
+        if self.reads_anew:
+            for write in self.ledger.marked_unused - self._marked:
+                self.the_mark_has_evidence(write)
+
+    def _judge_cycle(self, plan: Plan) -> None:
+        status = self.status()
+        for condition in plan.conditions:
+            if condition.state == State.SYNCED:
+                self.all_have_the_current_values(condition.name)
+            self._judge_status(status, condition.name)
+        self.false_marks_are_withdrawn(plan)
+
+    def _judge_status(self, status: Status, path: str) -> None:
+        writes = self.ledger.writes_to(path)
+        document = status.documents[SECRETS + path]
+        if document and document.former == "unused":
+            self.success_is_true(writes[-1], until_unused=True)
+        # `wait` itself refuses a version that is deleted. It is asked for the latest two.
+        for wanted in writes[-2:]:
+            if self.ledger.fate(wanted) == "readable":
+                for until_unused in (False, True):
+                    if status.is_done(self.goal(wanted, until_unused=until_unused)):
+                        self.success_is_true(wanted, until_unused=until_unused)
+
+    def status(self) -> Status:
+        """Return the documents that the latest cycle gives."""
+        assert self.former
+        assert self.plan
+        return Status(self.desired, self.former, self.plan)
+
+    def goal(self, wanted: Write, *, until_unused: bool) -> Goal:
+        """Return what ``wait`` waits for if it is asked for a version."""
+        current = self.ledger.writes_to(wanted.path)[-1]
+        return Goal(
+            f"kv/{wanted.path}",
+            Version(wanted.number, wanted.created),
+            Version(current.number, current.created),
+            until_unused,
+        )
+
+    def wait_succeeds(self, path: str, *, back: int = 0, until_unused: bool = True) -> bool:
+        """Tell whether ``wait`` exits with 0, for the current version or one before it."""
+        wanted = self.ledger.writes_to(path)[-1 - back]
+        return self.status().is_done(self.goal(wanted, until_unused=until_unused))
+
+    @step(path=["db", "key"])
+    def wait_writes_the_trigger(self, path: str) -> None:
+        """No delay is allowed for the answer: it is true of the moment of the question."""
+        self._question = f"write {next(self._questions)}"
+        self.process().trigger(f"kv/{path}", self._question)
+        self.ledger.update()
+        current = self.ledger.writes_to(path)[-1]
+        lacking = [
+            raw["Spec"]["Name"]
+            for raw in self.swarm.services()
+            if current.values & self.ledger.values_of(ids(raw["Spec"]))
+            and len(self.running(raw["ID"])) < replicas_of(raw)
+        ]
+        self.cycle()
+        if lacking and self.is_answered() and self.ledger.fate(current) == "readable":
+            done = self.wait_succeeds(path, until_unused=False)
+            assert not done, f"`wait` is done with {path}, and {lacking} lacked tasks when it asked"
+
+    def is_answered(self) -> bool:
+        """Tell whether the heartbeat would name the latest write to the trigger."""
+        assert self.former
+        return self.former.vault.triggered == self._question
+
+    # --- what must always hold -------------------------------------------------------------------
+
+    def all_have_the_current_values(self, path: str) -> None:
+        """``Synced``. A node that is down reports nothing, so its tasks do not count."""
+        current = self.ledger.writes_to(path)[-1]
+        used = {value for value in self.ledger.in_use(self.nodes_down()) if value.secret == path}
+        assert used <= current.values, f"{path} is Synced, and {used - current.values} is in use"
+
+    def success_is_true(self, wanted: Write, *, until_unused: bool) -> None:
+        """Exit 0 of ``wait``. Only ``--until unused`` waits for tasks on nodes that are down."""
+        until = "unused" if until_unused else "running"
+        claim = f"`wait --until {until}` is done with v{wanted.number} of {wanted.path}"
+        former = self.ledger.former_values(wanted)
+        used = former & self.ledger.in_use(() if until_unused else self.nodes_down())
+        assert not used, f"{claim}, and {used} is in use"
+        changed = {value.field for value in former}
+        new = {value for value in wanted.values & self.ledger.in_specs() if value.field in changed}
+        untried = new - self.ledger.tried()
+        assert not untried, f"{claim}, and no task has tried {untried}"
+        crashing = self._crashed_on() & wanted.values
+        assert not crashing, f"{claim}, and tasks crash on {crashing}"
+
+    def the_mark_has_evidence(self, write: Write) -> None:
+        """A new label ``unused``: nothing contradicts it, and a task has run each changed file."""
+        claim = f"v{write.number} of {write.path} is marked as unused"
+        objections = list(self._objections(write))
+        assert not objections, f"{claim}, and {objections[0]}"
+        successors = {value for value in self.ledger.in_specs() if value.secret == write.path}
+        untried = successors - write.values - self.ledger.tried()
+        assert not untried, f"{claim}, and no task has tried {untried}"
+
+    def false_marks_are_withdrawn(self, plan: Plan) -> None:
+        """A label or condition that has become false goes, as long as cycles run."""
+        now = self.clock()
+        if now - self._judged_at > LONGEST_PAUSE:
+            self._false_since = {}
+        self._judged_at = now
+        claimed = self.ledger.marked_unused.union(*map(self._listed_as_unused, plan.conditions))
+        false = (
+            f"v{write.number} of {write.path} is called unused, and {objection}"
+            for write in claimed
+            for objection in self._objections(write)
+        )
+        self._false_since = {claim: self._false_since.get(claim, now) for claim in false}
+        for claim, since in self._false_since.items():
+            # One cycle withdraws the label, and the next one the condition.
+            assert now - since <= 2, claim
+
+    def _listed_as_unused(self, condition: Condition) -> set[Write]:
+        own = (write for write in self.ledger.mirrored() if write.path == condition.name)
+        return {write for write in own if write.number in condition.unused}
+
+    def _objections(self, write: Write) -> Iterator[str]:
+        """Yield why the values that later versions have replaced may not be revoked."""
+        later = self.ledger.later_than(write)
+        kept = frozenset[Value]().union(*(other.values for other in later))
+        for value in (write.values - kept) & self.ledger.in_use():
+            yield f"{value} is in use"
+        successors = self.ledger.mirrored().intersection(later)
+        newest = max(successors, key=lambda each: each.created, default=write)
+        for value in (newest.values - write.values) & self._crashed_on():
+            # A crash that has another cause is no reason to return to this version.
+            if value.text in BAD or value.text in self.swarm.rejected:
+                yield f"tasks crash on {value}"
+
+    def _crashed_on(self) -> set[Value]:
+        """Return the values on which tasks have crashed for longer than the bridge may miss it."""
+        values: set[Value] = set()
+        for service_id, seconds in self.ledger.crashing().items():
+            is_recent = self.clock() - self._rotated_at.get(service_id, 0.0) <= RECENT
+            delay = DELAY if is_recent else WHOLE_READ
+            if seconds > delay:
+                values |= self.ledger.values_of(self.ledger.specs[service_id])
+        return values
+
+    # --- how it ends -----------------------------------------------------------------------------
+
+    def the_rotation_is_done(self, path: str) -> None:
+        """At rest after a rotation that tasks have tried, all outputs say that it is done."""
+        current = self.ledger.writes_to(path)[-1]
+        if not self.has_tasks_for_each_file(current):
+            return
+        for until_unused in (False, True):
+            goal = self.goal(current, until_unused=until_unused)
+            assert self.status().is_done(goal), self.status().verdicts(goal)
+        assert self.plan
+        (condition,) = (each for each in self.plan.conditions if each.name == path)
+        for file in self.ledger.present_files():
+            # A file that a previous spec keeps may outlast its version, and is then in no list.
+            is_shown = file.write.path == path and file.write.number in condition.versions
+            if is_shown and file.value not in current.values:
+                # A path that began anew has a number twice; then the list leaves it out.
+                is_listed = file.write.number in (*condition.unused, current.number)
+                assert is_listed, f"`wait` is done, and {file.name} is not listed as unused"
+
+    def has_tasks_for_each_file(self, write: Write) -> bool:
+        """Tell whether each file that a spec has is also in a service that is not scaled to 0."""
+        scaled_up = (raw["ID"] for raw in self.swarm.services() if replicas_of(raw))
+        running = set[Value]().union(
+            *(self.ledger.values_of(self.ledger.specs[service_id]) for service_id in scaled_up)
+        )
+        return write.values & self.ledger.in_specs() <= running

@@ -1,0 +1,144 @@
+"""I16, in the orders of events that people meet. The models judge each statement as it is made."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.model.claims import DELAY
+from tests.model.test_files import Files
+from tests.model.test_model import Model
+from tests.support.fakes import FIRST, POISON
+
+SETTINGS = {"in_flight": 1, "everybody": False, "lags": False, "keep": 2}
+
+
+def at_rest(*, skips=True, **more):
+    model = Files()
+    model.begin(actions=("rollback",) * 3, replicas=(2, 2, 2), skips=skips, **SETTINGS, **more)
+    model.cycles_come_to_rest()
+    return model
+
+
+def scale(model, name, replicas):
+    model.swarm.edit(
+        model.ids[name], lambda spec: spec["Mode"]["Replicated"].update(Replicas=replicas)
+    )
+
+
+@pytest.mark.parametrize("skips", [False, True])
+@pytest.mark.parametrize("path", ["db", "key"])
+def test_an_ordinary_rotation_ends_with_success(path, skips):
+    model = at_rest(skips=skips)
+    model.rotate(path, "good")
+    model.one_cycle()
+    assert not model.wait_succeeds(path, until_unused=False)
+    model.cycles_come_to_rest()
+    assert model.wait_succeeds(path)
+    model.the_rotation_is_done(path)
+
+
+@pytest.mark.parametrize("after", [0, 20, 90])
+def test_success_is_taken_back_soon_after_a_late_crash(after):
+    model = at_rest()
+    model.a_late_crash("key", after, seconds=int(DELAY) + 4)
+    assert not model.wait_succeeds("key")
+    assert not model.wait_succeeds("key", until_unused=False)
+    assert not model.ledger.marked_unused
+    model.teardown()
+
+
+@pytest.mark.parametrize("after", [0, 700])
+def test_a_question_by_the_trigger_is_answered_from_a_later_read(after):
+    """The tasks crash one second before it, soon or long after the rotation."""
+    model = at_rest()
+    model.a_late_crash("key", after, seconds=0)
+    assert model.wait_succeeds("key")
+    model.tick()
+    model.wait_writes_the_trigger("key")
+    assert model.is_answered()
+    assert not model.wait_succeeds("key")
+
+
+@pytest.mark.parametrize("until_unused", [False, True])
+def test_a_skipped_service_proves_no_file(until_unused):
+    """``a`` takes only the user name, and the service with the password is scaled to 0."""
+    model = at_rest(apart=True)
+    scale(model, "b", 0)
+    model.rotate("db", "good")
+    model.seconds_pass(30)
+    assert not model.wait_succeeds("db", until_unused=until_unused)
+    assert not model.ledger.marked_unused
+    scale(model, "b", 1)
+    model.seconds_pass(30)
+    assert model.wait_succeeds("db", until_unused=until_unused)
+
+
+@pytest.mark.parametrize("back", [0, 1])
+@pytest.mark.parametrize("skips", [False, True])
+def test_a_patch_of_another_field_does_not_undo_a_rotation(skips, back):
+    model = at_rest(skips=skips)
+    model.a_whole_rotation("key", "good")
+    model.the_other_field_is_patched("key", "good", seconds=12)
+    model.cycles_come_to_rest()
+    assert model.wait_succeeds("key", back=back), model.status().documents["secrets/key"]
+
+
+@pytest.mark.parametrize("skips", [False, True])
+def test_a_patch_alone_frees_no_value(skips):
+    model = at_rest(skips=skips)
+    model.the_other_field_is_patched("key", "good", seconds=12)
+    model.cycles_come_to_rest()
+    assert model.wait_succeeds("key", until_unused=False)
+    assert not model.wait_succeeds("key")
+
+
+# --- what few random examples may not come to ----------------------------------------------------
+
+
+def test_the_rollout_of_another_secret_hides_no_crash():
+    model = Model()
+    settings = {"in_flight": 1, "everybody": True, "lags": False, "keep": 1, "waves": (("b",),)}
+    model.begin(("continue", "continue", "pause"), (3, 2, 0), **settings)
+    model.a_late_crash("key", after=0, seconds=14)
+    model.a_whole_rotation("db", FIRST)
+    model.teardown()
+
+
+def test_a_version_that_waits_for_another_service_excuses_no_crash():
+    """``b`` has baked on ``db``, which is not good only because ``a`` cannot be scheduled."""
+    model = Files()
+    settings = SETTINGS | {"in_flight": 2, "waves": (("b",),), "skips": True, "apart": True}
+    model.begin(actions=("continue", "pause", "continue"), replicas=(2, 2, 0), **settings)
+    model.cannot_be_started("a", image=False)
+    model.a_late_crash("key", after=20, seconds=4)
+    model.a_late_crash("key", after=0, seconds=18)
+    model.teardown()
+
+
+def test_a_skipped_service_without_tasks_holds_no_rotation():
+    model = at_rest()
+    scale(model, "c", 0)
+    model.the_other_field_is_patched("key", "good", seconds=12)
+    model.rotate("key", "good")
+    model.cycles_come_to_rest()
+    model.the_rotation_is_done("key")
+
+
+def test_a_skipped_version_of_another_secret_excuses_no_crash():
+    model = at_rest(apart=True)
+    model.a_late_crash("db", after=0, seconds=14)
+    model.the_other_field_is_patched("key", "good", seconds=3)
+    model.teardown()
+
+
+def test_a_secret_is_not_synced_when_swarm_has_rolled_it_back_with_another():
+    model = Files()
+    settings = SETTINGS | {"in_flight": 2, "lags": True, "verified": True, "skips": True}
+    model.begin(actions=("rollback",) * 3, replicas=(1, 3, 1), **settings)
+    model.pause("key")
+    model.a_rotation_that_cannot_be_started("a", times=2)
+    model.time_passes(6)
+    model.all_can_be_started()
+    model.a_whole_rotation("key", POISON)
+    model.rolled_back_by_hand("b")
+    model.teardown()

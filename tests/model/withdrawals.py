@@ -1,0 +1,151 @@
+"""I15: a withdrawn, retired or failed value of a KV secret reaches no further task."""
+
+from __future__ import annotations
+
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.stored.docker_secret import is_part, read_parts
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from tests.model.ledger import Fate, File, Write
+from tests.model.machine import Machine
+from tests.model.promises import ids
+from tests.support.fakes import Json
+
+
+class Withdrawals(Machine):
+    """A machine in which each Docker secret is judged that the bridge gives to a service."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._known_fates: dict[Write, Fate] = {}
+        self._retired: set[Write] = set()
+        self._picked: dict[Write, Fate] = {}
+        self._failed: set[str] = set()
+        self._suspects: set[tuple[str, str]] = set()
+        self._marked_before: set[Write] = set()
+
+    # --- what the bridge knows, has said, and was told -------------------------------------------
+
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        super().a_plan_is_made(world, plan)
+        self._follow_retirements()
+        self._follow_failures()
+
+    def a_cycle_has_ended(self) -> None:
+        super().a_cycle_has_ended()
+        self._follow_retirements()
+        self._follow_failures()
+        if self._reads_vault() and not self.has_trouble:
+            self._known_fates = {write: self.ledger.fate(write) for write in self.ledger.mirrored()}
+
+    def _reads_vault(self) -> bool:
+        return self.reads_anew and not self.vault.away
+
+    def _follow_retirements(self) -> None:
+        """A version stays retired, whatever becomes of its label, until a spec has it again."""
+        self.ledger.update()
+        for write in self.ledger.marked_unused - self._marked_before:
+            self._retired.add(write)
+            if not self._is_requested(Do.ROLLBACK, write.path):
+                self._picked.pop(write, None)
+        self._marked_before = set(self.ledger.marked_unused)
+        in_specs = self.ledger.in_specs()
+        for write in list(self._retired):
+            later = (other.values for other in self.ledger.later_than(write))
+            if write.values.difference(*later) & in_specs:
+                self._retired.discard(write)
+
+    def _follow_failures(self) -> None:
+        """A verdict is remembered here, since its label may go with its service."""
+        retried = [path for path in ("db", "key") if self._is_requested(Do.RETRY, path)]
+        for secret_id, labels in self.ledger.labels.items():
+            if is_part(labels):
+                continue  # the first file has the marks of all
+            files = {secret_id, *(part.id for part in read_parts(labels).values())}
+            if self.ledger.files[secret_id].write.path in retried:
+                self._failed -= files
+                self._suspects = {pair for pair in self._suspects if pair[1] not in files}
+                continue
+            for service_id in self.ledger.specs:
+                pairs = {(service_id, file_id) for file_id in files}
+                self._suspects -= pairs
+                mark = labels.get(aside_label(service_id))
+                if mark and Quarantine.read(mark).by == By.FAILURE:
+                    self._failed |= files
+                if mark and Quarantine.read(mark).by == By.SUSPECT:
+                    self._suspects |= pairs
+
+    def _is_requested(self, command: Do, path: str) -> bool:
+        label = self.state_labels().get(WISH + path)
+        request = OperatorRequest.read(label) if label else None
+        return bool(request and request.do == command and not request.refused)
+
+    def a_rollback_is_requested(self, name: str, *, by_name: bool) -> None:
+        request = self.look().wishes[name]
+        self.ledger.update()
+        for version in self.look().mirrors_of("default", name):
+            if version.docker_name == request.secret:
+                write = self.ledger.files[version.id].write
+                fate = self.ledger.fate(write)
+                # Only `--to` may pick a destroyed version.
+                self._picked[write] = "deleted" if fate == "destroyed" and not by_name else fate
+
+    def _known_fate(self, write: Write) -> Fate:
+        fate = self.ledger.fate(write)
+        if self._reads_vault() or fate == self._known_fates.get(write):
+            return fate
+        return "readable"
+
+    # --- what must always hold -------------------------------------------------------------------
+
+    def a_file_is_changed(self, service_id: str, before: Json, after: Json) -> None:
+        """Judge the files that an update adds."""
+        super().a_file_is_changed(service_id, before, after)
+        self.ledger.update()
+        present = [self.ledger.files[secret_id] for secret_id in ids(before)]
+        for secret_id in sorted(ids(after) - ids(before)):
+            file = self.ledger.files[secret_id]
+            left = [other for other in present if other.write.path == file.write.path]
+            if any(other.write is file.write for other in left):
+                continue  # the service has this version, and keeps it
+            update = f"{after['Name']} gets {file.name}"
+            if self._stands_in(file, left):
+                continue
+            self._it_is_not_withdrawn(service_id, file, left, update)
+            if self.alone and file.write not in self._picked:
+                assert file.write not in self._retired, f"{update}, which was declared unused"
+                self._it_has_not_failed(service_id, secret_id, update)
+
+    def _stands_in(self, file: File, left: list[File]) -> bool:
+        """Tell whether a rollback restores a file with which a later version was skipped."""
+        return any(
+            file.value in later.values
+            and later.created < other.write.created
+            and self._known_fate(later) != "destroyed"
+            and later not in self._retired
+            for later in self.ledger.later_than(file.write)
+            for other in left
+        )
+
+    def _it_is_not_withdrawn(
+        self, service_id: str, file: File, left: list[File], update: str
+    ) -> None:
+        fate = self._known_fate(file.write)
+        if fate in ("readable", self._picked.get(file.write)):
+            return
+        assert fate != "destroyed", f"{update}, which is destroyed in Vault"
+        # A deleted version is only for a rollback, and only for a service that had it.
+        is_older = any(file.write.created < other.write.created for other in left)
+        undoes_rollback = any(other.write in self._picked for other in left)
+        had_it = (service_id, file.value) in self.ledger.had
+        assert had_it and (is_older or undoes_rollback), (  # noqa: PT018 - one rule, one message
+            f"{update}, which is deleted in Vault"
+        )
+
+    def _it_has_not_failed(self, service_id: str, secret_id: str, update: str) -> None:
+        """A suspect gets its try alone, but not once the service that it failed on is gone."""
+        if (service_id, secret_id) in self.swarm.started:
+            return  # it returns to that version; I11 judges whether it may
+        orphans = {suspect for other, suspect in self._suspects if other not in self.ledger.specs}
+        assert secret_id not in self._failed | orphans, f"{update}, which has failed"
