@@ -15,6 +15,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.world import World
+from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import labels_by_service
 from bridge.observe.swarm.read import look_at_swarm
@@ -314,10 +315,17 @@ class Bench:
         return made
 
     def nothing_is_kept_of_services_that_are_gone(self) -> None:
-        """Look at the labels themselves: what decides does not see such ones."""
+        """Look at the labels themselves. Only a failure stays, until a newer version is good."""
         alive = {raw["ID"] for raw in self.swarm.services()}
         for raw in self.swarm.secrets():
-            assert labels_by_service(raw["Spec"]["Labels"]).keys() <= alive, raw
+            labels = raw["Spec"]["Labels"]
+            by_service = labels_by_service(labels)
+            for gone in by_service.keys() - alive:
+                assert by_service[gone] == {aside_label(gone)}, raw
+                assert Quarantine.read(labels[aside_label(gone)]).by in (By.FAILURE, By.SUSPECT)
+                version = self.look().mirror_by_id[raw["ID"]]
+                own = self.look().mirrors_of(version.instance, version.secret)
+                assert not any(other.good and other.order > version.order for other in own), raw
 
     def trouble_in(self, after: int, done: bool, error: BaseException) -> None:
         """Let a write to the swarm go wrong."""
