@@ -698,8 +698,8 @@ def test_a_static_pair_keeps_its_good_password_while_services_crash_on_the_newer
     model.teardown()
 
 
-def test_a_failure_is_forgotten_before_the_next_generation_is_issued() -> None:
-    """I11: the service that failed is removed."""
+def test_removing_the_service_that_failed_hastens_no_retry() -> None:
+    """I11."""
     model = LeasedModel()
     settings = {"in_flight": 1, "everybody": True, "lags": True, "every": None, "verified": True}
     settings |= {"default": 20.0, "longest": 1e5, "kind": "pipeline", "crashes": True}

@@ -416,7 +416,7 @@ def test_an_update_keeps_its_place_when_an_operator_rolls_its_version_back():
     model = Model()
     settings = {"in_flight": 1, "everybody": True, "lags": True, "keep": 2, "waves": (("b",),)}
     model.begin(("pause", "pause", "continue"), (1, 3, 1), **settings)
-    model.answers_of_vault_come_late(("new", "former"))
+    model.one_cycle()
     model.all_deployed_again_after_a_rollback("key", replicas=3, same=True)
     model.teardown()
 
