@@ -178,7 +178,7 @@ def test_no_rollback_gives_a_new_service_what_failed_on_a_removed_one():
     model.teardown()
 
 
-def test_resume_does_not_lift_the_failure_of_a_removed_service():
+def test_resume_leads_to_what_was_rolled_back_though_it_failed_on_a_removed_service():
     model = Model()
     settings = {"in_flight": 2, "everybody": True, "lags": False, "keep": 1, "verified": True}
     model.begin(("rollback", "rollback", "continue"), (1, 0, 3), **settings)

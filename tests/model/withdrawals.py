@@ -59,11 +59,16 @@ class Withdrawals(Machine):
     def _follow_failures(self) -> None:
         """A verdict is remembered here, since its label may go with its service."""
         retried = [path for path in ("db", "key") if self._is_requested(Do.RETRY, path)]
+        resumed = [path for path in ("db", "key") if self._is_requested(Do.RESUME, path)]
         for secret_id, labels in self.ledger.labels.items():
             if is_part(labels):
                 continue  # the first file has the marks of all
             files = {secret_id, *(part.id for part in read_parts(labels).values())}
-            if self.ledger.files[secret_id].write.path in retried:
+            path = self.ledger.files[secret_id].write.path
+            # `resume` undoes an operator's rollback from a version, even from one that had failed.
+            general = labels.get(aside_label())
+            is_rolled_back = general and Quarantine.read(general).by == By.OPERATOR
+            if path in retried or (path in resumed and is_rolled_back):
                 self._failed -= files
                 self._suspects = {pair for pair in self._suspects if pair[1] not in files}
                 continue
