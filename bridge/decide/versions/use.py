@@ -89,6 +89,8 @@ def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool
     if newest.id not in task.secret_ids or not others <= swarm.secret_by_id.keys():
         return False
     for other in filter(None, map(swarm.mirror_by_id.get, others)):
+        if task.seen <= other.created:
+            continue  # the service has skipped it since: the task ran on an earlier one
         if other.quarantined or not (other.good or other.has_baked(task.service_id)):
             return False
     return True
