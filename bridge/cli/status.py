@@ -54,7 +54,7 @@ def status(
     Secrets that need attention come first, with advice below the table. TASKS shows how many
     tasks run with the service's version, and how many it should have. CHANGED is the time since the
     last roll, mark or new version. With NAME it shows each version, when Vault created it and which
-    services have it, the rolls, and the marks with who set them and why. A
+    services have it, each alias with its version, the rolls, and who set each mark and why. A
     narrow terminal gets fewer columns. With more than 20 secrets, a terminal gets only those that
     need attention or are changing, and the number of the others; `--all` lists them too. With
     `--watch`, a terminal that has too few lines for all gets the first ones.
@@ -176,6 +176,7 @@ def _code(seen: _Seen, name: str) -> Exit:
 
 
 def _print_json(seen: _Seen, name: str) -> None:
+    from bridge.report.status.aliases import with_aliases
     from bridge.report.status.one_secret import one_json
     from bridge.report.status.origin import credential_json, leader_json, view_json
     from bridge.report.status.table import status_json
@@ -183,12 +184,10 @@ def _print_json(seen: _Seen, name: str) -> None:
     shown = seen.shown
     more = {"leader": leader_json(seen.holder), "credential": credential_json(shown.ends)}
     vault = {"vault_asked": shown.asked, "vault": view_json(shown.told, asked=shown.asked)}
-    if not name:
-        print_json(status_json(shown.plan.conditions) | more | vault)
-        return
-    condition = seen.one(name)
-    secrets = status_json([condition])
-    secrets["secrets"][0] |= one_json(condition, seen.view, seen.desired.instance)
+    conditions = (seen.one(name),) if name else shown.plan.conditions
+    secrets = with_aliases(status_json(conditions), seen.view, seen.desired.instance)
+    if name:
+        secrets["secrets"][0] |= one_json(conditions[0], seen.view, seen.desired.instance)
     print_json(secrets | more | vault)
 
 

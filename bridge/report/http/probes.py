@@ -8,6 +8,7 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.report.http.answers import Answer, Known
+from bridge.report.status.aliases import with_aliases
 from bridge.report.status.origin import credential_json, leader_json, view_json
 from bridge.report.status.table import status_json
 
@@ -54,6 +55,8 @@ def status(known: Known) -> Answer:
         leader = {"leader": leader_json(report.holder)}
         ends = {"credential": credential_json(report.credential_ends)}
         states = status_json(seen.plan.conditions)
+        if seen.world:
+            states = with_aliases(states, seen.world.swarm, known.desired.instance)
         vault = {"vault_asked": True, "vault": view_json(None, asked=True)}
         return Answer.of_json(states | leader | ends | vault)
     if report is None:

@@ -31,6 +31,7 @@ from bridge.report.page.view import (
     TaskCount,
 )
 from bridge.report.remedies import remedy, remedy_of
+from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
 
 _LOW = 0.2
@@ -129,6 +130,7 @@ def details_of(condition: Condition, scene: Scene) -> Details:
         marks=marks_of(name, mirrors, scene.world.swarm),
         source=str(source) if source else "",
         link=link_to(scene.ui_address, source) if source else "",
+        aliases=alias_lines(name, scene.world.swarm, scene.desired.instance),
     )
 
 

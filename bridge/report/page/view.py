@@ -11,6 +11,7 @@ from enum import StrEnum
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import State
 from bridge.model.stored.history import Span
+from bridge.report.status.aliases import AliasLine
 from bridge.report.status.marks import Mark
 
 
@@ -212,6 +213,7 @@ class Details:
     marks: tuple[Mark, ...]
     source: str
     link: str
+    aliases: tuple[AliasLine, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

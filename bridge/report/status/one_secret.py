@@ -1,4 +1,4 @@
-"""Prints one secret in full: versions, services, rolls, and the marks with who and why."""
+"""Prints one secret in full: versions, services, aliases, rolls, and marks with who and why."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from bridge.model.stored.history import Attempt, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import largest_unit, moment
+from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
 from bridge.report.status.table import age, lease_words, tasks_of, words_of
 from bridge.report.terminal.rows import OF_STATE, print_table, print_words
@@ -56,6 +57,7 @@ def print_one(
     print_words("", console)
     print_table(_services(condition, now), console)
     parts = {
+        "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
         "Rolls": _rolls(mirrors, swarm),
         "Marks": list(map(str, marks_of(condition.name, mirrors, swarm))),
         "Credentials": lease_words(condition, now),

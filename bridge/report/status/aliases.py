@@ -1,0 +1,67 @@
+"""Lists the aliases of a secret with the version that each holds, for `status` and the page."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from bridge.model.swarm.view import SwarmView
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class AliasLine:
+    """One alias that exists in the swarm.
+
+    Attributes:
+        file: Which of the secret's ``files`` it holds; None without ``files``.
+        version: None for a hand-made value that is no version.
+        services: Names of the services whose spec names it, sorted.
+    """
+
+    name: str
+    file: str | None
+    version: int | None
+    services: tuple[str, ...]
+
+    @property
+    def holds(self) -> str:
+        """Its content, in words."""
+        return "no known version" if self.version is None else f"v{self.version}"
+
+    def __str__(self) -> str:
+        users = f", in the spec of {', '.join(self.services)}" if self.services else ""
+        return f"{self.name} holds {self.holds}{users}"
+
+
+def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, ...]:
+    """Return the aliases of one secret by name, also those that are no longer configured."""
+    lines = []
+    for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
+        version = swarm.mirror_by_id.get(alias.version_id or "")
+        services = swarm.services_by_alias.get(alias.id, ())
+        line = AliasLine(
+            name=alias.name,
+            file=alias.file or None,
+            version=version.identity.version if version else None,
+            services=tuple(sorted(service.name for service in services)),
+        )
+        lines.append(line)
+    return tuple(lines)
+
+
+def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dict[str, Any]:
+    """Return the result of ``status_json`` with the key ``aliases`` in each secret."""
+    secrets = []
+    for secret in status["secrets"]:
+        lines = alias_lines(secret["name"], swarm, instance)
+        secrets.append(secret | {"aliases": [_alias_json(line) for line in lines]})
+    return status | {"secrets": secrets}
+
+
+def _alias_json(line: AliasLine) -> dict[str, Any]:
+    return {
+        "name": line.name,
+        "file": line.file,
+        "version": line.version,
+        "services": list(line.services),
+    }
