@@ -6,7 +6,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -16,6 +16,7 @@ from bridge.cli.shared import Options, command, print_json, reading
 from bridge.errors import ConfigError, Problem
 
 if TYPE_CHECKING:
+    from bridge.report.setup.from_compose import Converted
     from bridge.report.setup.stack_file import Stack
 
 
@@ -61,6 +62,7 @@ def show(options: Options, *, resolved: bool) -> None:
     help="Path of each secret in KV.",
 )
 @click.option("--field", default="password", show_default=True, help="Field of each path.")
+@click.option("--no-alias", is_flag=True, help="Write no `alias`: you deploy with `render`.")
 @click.pass_obj
 def convert(
     options: Options,
@@ -71,12 +73,16 @@ def convert(
     path: str,
     field: str,
     more: tuple[str, ...] = (),
+    no_alias: bool = False,
 ) -> None:
     """Write entries for the external secrets of a stack.
 
     Name its files in the order of their -c, and export its variables, as for `docker stack deploy`.
     A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Whatever is
     left out or renamed otherwise is listed on stderr.
+
+    Each entry gets an `alias`: the stack's name for the secret, less any version. A stack with
+    fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
 
     The result is a file for `include`, or the `secrets` of a configuration. A Compose file does not
     contain the paths in Vault, so correct them.
@@ -89,7 +95,7 @@ def convert(
     whole = read_stack((file, *more), stack)
     if not whole.name or "$" in whole.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
-    result = from_compose.convert(whole, mount, path, field)
+    result = from_compose.convert(whole, mount, path, field, alias=not no_alias)
     _validate(result.secrets)
     for note in result.notes:
         say(str(note), err=True)
@@ -105,10 +111,38 @@ def convert(
         say(
             "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
         )
+    for line in _next_steps(result, whole):
+        say(line, err=True)
     if options.as_json:
         print_json({"secrets": result.secrets})
     else:
         click.echo(dump({"secrets": result.secrets}), nl=False)
+
+
+def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
+    if result.not_external:
+        # Each deploy would write such a secret again, so it cannot be an alias as it stands.
+        yield "To rotate a secret that is not external, declare it like this and convert again:"
+        key = result.not_external[0]
+        yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
+    if not result.secrets:
+        return
+    yield "Next: correct each `kv`, write the values in use to Vault, and include the entries."
+    yield "Extend the policy, and run `vault-bridge adopt` before a running bridge reads them."
+    if result.edits:
+        yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file:"
+        yield from (_declaration(key, alias, stack) for key, alias in result.edits.items())
+
+
+def _declaration(key: str, name: str, stack: Stack) -> str:
+    """Return the line of a stack's file that declares an external secret."""
+    from bridge.encode.yaml import inline
+
+    if key == name:
+        return f"  {inline(key)}: {{external: true}}"
+    if re.fullmatch(r"3\.[0-4]", stack.version):  # `name` came with 3.5
+        return f"  {inline(key)}: {{external: {{name: {inline(name)}}}}}"
+    return f"  {inline(key)}: {{external: true, name: {inline(name)}}}"
 
 
 def read_stack(files: Sequence[str], name: str) -> Stack:

@@ -1,4 +1,4 @@
-"""Convert, adopt, rotate, render and deploy, without editing the stack."""
+"""Convert, adopt, rotate and deploy: with `render`, or with the aliases."""
 
 import subprocess
 
@@ -75,7 +75,8 @@ def test_a_converted_stack_keeps_the_new_versions(lab):
     lab.swarm.wait_running(web, 1)
     deployed, by_hand = templates(), references()
 
-    text = lab.cli("config", "convert", *files, "--stack", stack, "--mount", lab.mount, **environ)
+    options = "--stack", stack, "--mount", lab.mount, "--no-alias"
+    text = lab.cli("config", "convert", *files, *options, **environ)
     lab.settings(include=[write("converted.yaml", text)])
     entries = yaml.safe_load(text)["secrets"].values()
     paths = {entry["stack_keys"][stack][0]: entry["kv"]["path"] for entry in entries}
@@ -97,3 +98,60 @@ def test_a_converted_stack_keeps_the_new_versions(lab):
 
     deploy(*files)  # the control: without the override it goes back
     assert references() == by_hand
+
+
+def test_a_stack_converted_as_advised_keeps_the_new_values(lab):
+    """Of a fixed name, a long one, a version and a file, only the last two need an edit."""
+    stack, file = lab.name("blog"), lab.folder / "stack.yml"
+    web = f"{stack}_web"
+    names = {"fixed": lab.name("tls-key"), "long": lab.name("").ljust(56, "x")}
+    names["versioned"] = lab.name("db_v3")
+    values = {key: lab.canary() for key in (*names, "local")}
+    for key, name in names.items():
+        lab.swarm.create_secret(name, values[key].encode())
+    (lab.folder / "local").write_text(values["local"])
+    document = yaml.safe_load(STACK)
+    del document["services"]["idle"]
+    document["services"]["web"]["secrets"] = list(values)
+    document["secrets"] = {key: {"external": {"name": name}} for key, name in names.items()}
+    document["secrets"]["local"] = {"file": "./local"}
+
+    def deploy():
+        file.write_text(yaml.dump(document))
+        words = ["docker", "stack", "deploy", "--resolve-image=never", f"-c={file}", stack]
+        subprocess.run(words, env=lab.environ(DOCKER_HOST=lab.swarm.host), check=True)
+
+    def convert():
+        """Return the entries, and the advised lines for the stack's file."""
+        file.write_text(yaml.dump(document))
+        done = lab.run("config", "convert", str(file), "--stack", stack, "--mount", lab.mount)
+        advised = [line for line in done.stderr.splitlines() if line.startswith("  ")]
+        return done.stdout, yaml.safe_load("\n".join(advised))
+
+    deploy()
+    lab.swarm.wait_running(web, 1)
+    tasks = [task["ID"] for task in lab.swarm.tasks(web)]
+    document["secrets"]["local"] = convert()[1]["local"]
+    text, edits = convert()
+    assert list(edits) == ["versioned"]
+    (lab.folder / "converted.yaml").write_text(text)
+    lab.settings(include=[str(lab.folder / "converted.yaml")])
+    entries = yaml.safe_load(text)["secrets"].values()
+    paths = {entry["stack_keys"][stack][0]: entry["kv"]["path"] for entry in entries}
+    for key, path in paths.items():
+        lab.vault.write(lab.mount, path, password=values[key])
+    lab.cli("adopt")
+    lab.cli("sync")
+    assert [task["ID"] for task in lab.swarm.tasks(web)] == tasks
+    document["secrets"] |= edits
+
+    new = {key: lab.rotate(path) for key, path in paths.items()}
+    lab.cli("sync")
+    deploy()
+    aliases = [alias for secret in lab.status(code=None).values() for alias in secret["aliases"]]
+    assert {alias["name"] for alias in aliases} == set(lab.swarm.references(web).values())
+    assert [(alias["version"], alias["services"]) for alias in aliases] == [(2, [web])] * 4
+    assert f"{names['fixed']} holds v2" in lab.cli("status", names["fixed"], code=None)
+    eventually(lambda: lab.swarm.service(web)["UpdateStatus"]["State"] == "completed")
+    for key, value in new.items():
+        eventually(lambda k=key, v=value: lab.swarm.read(web, k) == [v])

@@ -261,6 +261,9 @@ def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict
         answers = replace(answers, folder=str(folder)) if answers.stack else answers
         return _completed(answers, given), configuration, {}
     answers = _completed(answers_to(given, folder), given)
+    if answers.stack:
+        stack = init_stack.stack_name(Path(options.config), answers, given)
+        answers = replace(answers, own_service=f"{stack}_bridge")
     text = config_text(answers)
     return answers, _parsed(text), {Path(options.config): text}
 

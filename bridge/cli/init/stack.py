@@ -33,14 +33,23 @@ def launcher_for(config: Path, answers: Answers, given: Given) -> Launcher | Non
         return None
     if not answers.stack:
         raise click.UsageError("--write-stack and --publish go with --run-as stack")
-    name = "bridge" if answers.instance == "default" else f"bridge-{answers.instance}"
-    name = re.sub(r"[^\w-]", "-", name)
-    if is_launched() and (present := Launcher.of(os.environ)).config == config.absolute():
-        name = present.stack
     if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
         raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
     file = config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
-    return Launcher(config, file, given.stack_name or name, given.image or _own_image(answers))
+    name = stack_name(config, answers, given)
+    return Launcher(config, file, name, given.image or _own_image(answers))
+
+
+def stack_name(config: Path, answers: Answers, given: Given) -> str:
+    """Return the name of the bridge's own stack."""
+    from bridge.sidecar.launcher import Launcher
+
+    if given.stack_name:
+        return given.stack_name
+    if is_launched() and (present := Launcher.of(os.environ)).config == config.absolute():
+        return present.stack
+    name = "bridge" if answers.instance == "default" else f"bridge-{answers.instance}"
+    return re.sub(r"[^\w-]", "-", name)
 
 
 def _own_image(answers: Answers) -> str:
@@ -89,6 +98,7 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
     if answers.publish:
         yield f"The status page will be at port {answers.publish} of each manager."
         yield f"Log in with any name, and the content of {Path(answers.folder, TOKEN)} as password."
+    yield from _alias_steps(answers, launcher.file.name if launcher else program)
     yield "Next:"
     if launcher:
         if not is_launched():
@@ -98,3 +108,12 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
         yield f"  {program} init --existing --write-stack"
     else:
         yield from (f"  {program} check", f"  {program} run")
+
+
+def _alias_steps(answers: Answers, program: str) -> Iterator[str]:
+    secrets = (*answers.secrets, *answers.databases)
+    names = [secret.name for secret in secrets if answers.has_alias(secret)]
+    if not names:
+        return
+    yield f"Stack files can name these aliases for good, with `external: true`: {', '.join(names)}"
+    yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."

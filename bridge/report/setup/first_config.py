@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from dataclasses import field as made_by
 
 from bridge.encode.yaml import inline
+from bridge.model.versions.names import is_valid_alias
 
 MOUNTED = "/run/secrets"
 """Folder in which a task of the swarm finds its Docker secrets."""
@@ -81,6 +82,7 @@ class Answers:
         docker_tls: Keys of ``docker`` for the TLS files of that engine.
         secret_id_ttl: Lifetime of an AppRole's secret ids; empty for the configuration's default.
         publish: Port at which the stack publishes the status page; 0 for none.
+        own_service: The bridge's own service, if it runs as the stack.
     """
 
     address: str
@@ -102,10 +104,17 @@ class Answers:
     docker_tls: Mapping[str, str] = made_by(default_factory=dict)
     secret_id_ttl: str = ""
     publish: int = 0
+    own_service: str | None = None
 
     def file(self, what: str) -> str:
         """Return the path from which the bridge reads a part of its credential."""
         return f"{MOUNTED if self.stack else self.folder.rstrip('/')}/{what}"
+
+    def has_alias(self, secret: FirstSecret) -> bool:
+        """Return whether a secret is written with ``alias``."""
+        if secret.services == (self.own_service,):
+            return False  # `deploy` keeps the bridge's own credential on the version in use
+        return is_valid_alias(secret.name)
 
 
 _URL = re.compile(r"[a-z]+://[\w./:-]*\w", re.ASCII)
@@ -140,6 +149,7 @@ secrets: {}
 # secrets:
 #   db_password:            # becomes the Docker secrets db_password_v1, db_password_v2, ...
 #     kv: {mount: secret, path: shop/db, field: password}
+#     alias: true           # stack files name db_password, which follows each rotation
 #     services:
 #       shop_api: {target: db_password, uid: "1000", gid: "1000", mode: "0400"}
 """
@@ -216,6 +226,7 @@ def _secrets(answers: Answers) -> Iterator[str]:
         yield f"    kv: {{{place}}}"
         if not secret.field:
             yield "    format: json            # all fields as one JSON object; or dotenv"
+        yield from _alias(secret, answers)
         yield from _services(secret)
     for secret in answers.databases:
         place = f"mount: {scalar(answers.database_mount)}, role: {scalar(secret.place)}"
@@ -223,7 +234,14 @@ def _secrets(answers: Answers) -> Iterator[str]:
         yield f"    database: {{{place}}}   # each generation is a user of its own"
         yield "    # lease: {rotate_before: 33%, grace: 30s}"
         yield '    format: json            # {"password": ..., "username": ...}; or a template'
+        yield from _alias(secret, answers)
         yield from _services(secret)
+
+
+def _alias(secret: FirstSecret, answers: Answers) -> Iterator[str]:
+    # Not in `defaults`: that would reach the bridge's own credential, once somebody adds it.
+    if answers.has_alias(secret):
+        yield "    alias: true             # stack files name NAME, which follows each rotation"
 
 
 def _services(secret: FirstSecret) -> Iterator[str]:

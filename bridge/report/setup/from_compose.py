@@ -13,7 +13,7 @@ from typing import Any
 from bridge.errors import ConfigError, Problem
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
-from bridge.model.versions.names import MAX_NAME, is_hand_made
+from bridge.model.versions.names import MAX_NAME, is_hand_made, is_valid_alias
 from bridge.report.setup.first_config import FirstSecret
 from bridge.report.setup.stack_file import Stack, StackReference, StackSecret, resolved
 
@@ -27,20 +27,23 @@ class Converted:
 
     Attributes:
         not_external, unused: Keys of the secrets that are left out.
+        edits: The alias that the stack has yet to name, by the key that names a version now.
     """
 
     secrets: dict[str, dict[str, Any]] = made_by(default_factory=dict)
     notes: list[Problem] = made_by(default_factory=list)
     not_external: tuple[str, ...] = ()
     unused: tuple[str, ...] = ()
+    edits: dict[str, str] = made_by(default_factory=dict)
 
 
-def convert(stack: Stack, mount: str, path: str, field: str) -> Converted:
+def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = True) -> Converted:
     """Return one entry for each external Docker secret that a service uses.
 
     Args:
         path: Path in KV, with ``{stack}`` and ``{name}``.
         field: Field of the path; empty for all of them.
+        alias: Whether the entries get an ``alias``.
 
     Raises:
         ConfigError: A secret is not declared, or its name cannot be determined.
@@ -60,6 +63,8 @@ def convert(stack: Stack, mount: str, path: str, field: str) -> Converted:
             {"kv": kv | {"field": field}} if field else {"kv": kv, "format": "json"}
         )
     for key, secret in used.items():
+        if alias:
+            _add_alias(result, names[secret.name], key, secret)
         _add_other_names(result.secrets, names[secret.name], stack.name, key, secret)
     for service, references in stack.services.items():
         for each in references:
@@ -83,13 +88,17 @@ def _names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, st
         elif name != secret.known_name() and not is_hand_made(name, docker_name):
             note = "the number is taken for its version; if it is none, rename the entry"
         if len(name) > MAX_NAME:
-            digest = hashlib.sha256(name.encode()).hexdigest()[:6]
-            name = f"{name[: MAX_NAME - len(digest) - 1]}-{digest}"
+            name = _shortened(name)
             note = f"a name has at most {MAX_NAME} characters, to leave room for the version"
         if note:
             notes.append(secret.locate(f"the entry for {docker_name} is {name}: {note}"))
         names[docker_name] = name
     return names
+
+
+def _shortened(name: str) -> str:
+    digest = hashlib.sha256(name.encode()).hexdigest()[:6]
+    return f"{name[: MAX_NAME - len(digest) - 1]}-{digest}"
 
 
 def _stem(secret: StackSecret) -> str:
@@ -104,6 +113,20 @@ def _without_prefix(names: Iterable[str], prefix: str) -> dict[str, str]:
     """Return each name without the stack's prefix, unless two would then share a path in Vault."""
     short = {name: name.removeprefix(prefix) for name in names}
     return {name: name if each in short else each for name, each in short.items()}
+
+
+def _add_alias(result: Converted, name: str, key: str, secret: StackSecret) -> None:
+    """Give an entry the stack's own name as its alias, less any version in it."""
+    stem = _stem(secret)
+    # An entry keeps the number if that tells it from another secret; it is then no version.
+    alias = stem if name in (stem, _shortened(stem)) else secret.name
+    if not is_valid_alias(alias):
+        message = f"{name} gets no alias, since {alias} ends like a version: deploy with `render`"
+        result.notes.append(secret.locate(message))
+        return
+    result.secrets[name]["alias"] = True if alias == name else alias
+    if alias != secret.name:
+        result.edits[key] = alias
 
 
 def _add_other_names(

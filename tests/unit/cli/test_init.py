@@ -217,3 +217,32 @@ def test_its_own_names_are_a_file_of_their_own(written: Path) -> None:
     assert _own(written, "--env").exit_code == 2
     written.write_text("nonsense: 1\n")
     assert isinstance(_own(written).exception, ConfigError)
+
+
+def _aliases(config: Path) -> dict[str, list[str]]:
+    secrets = load(str(config), {}).desired.secrets
+    return {secret.name: [name for _, name in secret.aliases] for secret in secrets}
+
+
+def test_each_secret_gets_an_alias_unless_it_is_named_like_a_version(config: Path) -> None:
+    secrets = ("--secret", "db=shop/db@api", "--secret", "api_v2=shop/api", "--database", "dsn=app")
+    done = _init(config, "--address", ADDRESS, *secrets)
+    assert _aliases(config) == {"db": ["db"], "api_v2": [], "dsn": ["dsn"]}
+    assert f"vault-bridge -c {config} adopt" in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("options", "service"),
+    [
+        ((), "bridge_bridge"),
+        (("--instance", "blue"), "bridge-blue_bridge"),
+        (("--write-stack", "--stack-name", "ops"), "ops_bridge"),
+    ],
+)
+def test_the_own_credential_gets_no_alias(
+    config: Path, options: tuple[str, ...], service: str
+) -> None:
+    own = f"vault_secret_id=ops/bridge:secret_id@{service}"
+    done = _init(config, "--address", ADDRESS, "--secret", own, *options)
+    assert _aliases(config) == {"vault_secret_id": []}
+    assert "adopt" not in done.stdout

@@ -147,3 +147,49 @@ def test_what_a_second_file_adds_and_drops(convert):
 def test_what_cannot_be_converted_is_refused(convert, text, said):
     with pytest.raises(ConfigError, match=said):
         convert(text)
+
+
+@pytest.mark.parametrize(
+    ("names", "aliases"),
+    [
+        (["tls-key"], [True]),
+        (["shard_1", "shard_2"], [True, True]),
+        (["x" * 55], ["x" * 55]),
+    ],
+)
+def test_a_fixed_name_becomes_the_alias_and_needs_no_edit(convert, names, aliases):
+    entries, said = convert(named(*names))
+    assert [entry["alias"] for entry in entries.values()] == aliases
+    assert "`vault-bridge adopt`" in said
+    assert "external: true" not in said
+
+
+@pytest.mark.parametrize(
+    ("name", "alias", "edited"),
+    [
+        ("pw_v3", True, "pw"),
+        ("pw_v${VERSION}", True, "pw"),
+        ("tls-key.7", True, "tls-key"),
+        ("x" * 55 + "_v3", "x" * 55, "x" * 55),
+    ],
+)
+def test_a_name_with_a_version_gets_an_alias_without_it_and_an_edit(convert, name, alias, edited):
+    entries, said = convert(named(name))
+    assert [entry["alias"] for entry in entries.values()] == [alias]
+    assert yaml.safe_load(said.splitlines()[-1]) == {"k0": {"external": True, "name": edited}}
+
+
+def test_no_alias_has_the_name_of_a_version(convert):
+    entries, said = convert(named("db", "db_v2"))
+    assert entries["db"]["alias"] is True
+    assert "alias" not in entries["db_v2"]
+    assert "db_v2 gets no alias" in said
+
+
+def test_the_advice_for_a_secret_from_a_file_converts_to_its_alias(convert):
+    stack = {"services": {"api": {"secrets": ["pw"]}}, "secrets": {"pw": {"file": "./pw"}}}
+    entries, said = convert(yaml.dump(stack))
+    assert not entries
+    stack["secrets"] = yaml.safe_load(said.splitlines()[-1])
+    entries, _ = convert(yaml.dump(stack))
+    assert entries["shop_pw"]["alias"] is True
