@@ -43,7 +43,7 @@ $(PIP_STAMP): requirements/dev.txt pyproject.toml
 setup: $(STAMP) ## Install missing system packages (as root on Debian or Ubuntu) and the virtual environment
 	@echo "Everything is installed."
 
-demo: ## Watch three rotations and a rollback on real servers; about a minute
+demo: ## Watch three rotations, a redeploy and a rollback on real servers; about two minutes
 playground: ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
 demo playground:
 	@sh demo/requirements.sh $(PYTHON)
@@ -133,6 +133,8 @@ bench: $(STAMP) ## Measure what the bridge costs, and that no request or login f
 	@$(BIN)/python -m tests.bench.dual_validity
 	@echo
 	@$(BIN)/python -m tests.bench.turns
+	@echo
+	@$(BIN)/python -m tests.bench.deploys
 
 docs: $(STAMP) ## Generate the reference pages
 	@$(BIN)/python docs/generate.py

@@ -20,7 +20,7 @@ ROTATIONS = 3
 @click.command()
 @click.option("--shell", is_flag=True, help="Open a shell on the servers in place of the story.")
 def main(*, shell: bool) -> None:
-    """Show three rotations and a rollback; exit with 0 only if the containers confirm each."""
+    """Show rotations, deploys and a rollback; exit with 0 only if the containers confirm each."""
     console = Console(highlight=False)
     problems = missing(engine=not os.environ.get("DOCKER_HOST"))
     if problems:
@@ -49,8 +49,11 @@ def main(*, shell: bool) -> None:
 def _story(scene: Scene, console: Console) -> int:
     scene.write_config()
     story = Story(scene=scene, console=console)
+    story.deploy("A deploy: the stack's file names the alias, and no version", 1, restarts=True)
     for number in range(1, ROTATIONS + 1):
         story.rotate(number)
+    story.deploy("The same file again: the rotations stay", ROTATIONS + 1, restarts=True)
+    story.deploy("And once more: nothing restarts", ROTATIONS + 1, restarts=False)
     story.fail(ROTATIONS + 2)
     story.close()
     return 0 if story.complete else 1

@@ -142,7 +142,7 @@ class Scene:
             with self._step("a private Docker engine in Swarm mode"):
                 self._engine = PrivateSwarm(self.folder / "engine")
         with self._step(f"docker stack deploy -c compose/demo.yml {self.stack}"):
-            self._deploy()
+            self.deploy()
 
     @contextmanager
     def _step(self, what: str) -> Iterator[None]:
@@ -196,10 +196,14 @@ class Scene:
                 )
         self._added_image = True
 
-    def _deploy(self) -> None:
+    def deploy(self, *more: Path) -> None:
+        """Deploy the stack, with further files after its own."""
         node = self.engine.call("GET", "/info")["Swarm"]["NodeID"]
-        command = ("stack", "deploy", "--resolve-image", "never", "-c", str(self._file), self.stack)
-        done = self._docker(*command, DEMO_NODE=node, DEMO_IMAGE=self._image)
+        files = (f"--compose-file={file}" for file in (self._file, *more))
+        command = ("stack", "deploy", "--resolve-image", "never", *files, self.stack)
+        done = self._docker(
+            *command, DEMO_NODE=node, DEMO_IMAGE=self._image, DEMO_SECRET=self.secret
+        )
         if done.returncode:
             raise CannotRun(f"docker stack deploy failed:\n{done.stderr}")
         for service, count in self.replicas.items():
@@ -246,6 +250,7 @@ class Scene:
             "secrets": {
                 self.secret: {
                     "kv": {"mount": MOUNT, "path": PATH, "field": "password"},
+                    "alias": True,
                     "services": {
                         f"{self.stack}_api": {
                             "target": "db_password",

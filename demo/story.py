@@ -16,11 +16,13 @@ from rich.markup import escape
 from rich.table import Table
 
 from bridge.errors import Exit
-from demo.scene import MOUNT, PATH, Scene
+from demo.scene import MOUNT, PATH, ROOT, Scene
 from tests.support.processes import eventually
 
 PATIENCE = 120.0
 """Seconds that one rotation may take at most."""
+
+_ALIAS_FILE = "compose/demo-alias.yml"
 
 
 @dataclass(slots=True, kw_only=True)
@@ -55,6 +57,8 @@ class Story:
     _current: dict[str, Row] = field(default_factory=dict)
     _seen: dict[str, str] = field(default_factory=dict)
     _good: set[str] = field(default_factory=set)
+    _aliased: int | None = None
+    _deploy_failed: bool = False
     _begin: float = 0.0
     _rolled_back: bool = False
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -71,6 +75,7 @@ class Story:
         """Whether every task read every good value, by one update each, and left the bad one."""
         return (
             self._rolled_back
+            and not self._deploy_failed
             and bool(self._rows)
             and all(
                 (row.updates, row.read) == (1, self.scene.replicas[row.service])
@@ -92,6 +97,42 @@ class Story:
             row.read = sum(found == number + 1 for found in self._read(service).values())
             row.seconds = time.monotonic() - self._begin
         self._rows += self._current.values()
+
+    def deploy(self, headline: str, version: int, *, restarts: bool) -> None:
+        """Deploy the stack with the alias, and check that each task reads a version after it.
+
+        Args:
+            restarts: Whether the tasks are expected to be replaced.
+        """
+        scene = self.scene
+        eventually(lambda: self._aliased == version, PATIENCE)
+        self._headline(headline)
+        self._current = {}
+        before = self._task_ids()
+        self._say(f"docker stack deploy -c compose/demo.yml -c {_ALIAS_FILE} {scene.stack}", "bold")
+        scene.deploy(ROOT / _ALIAS_FILE)
+        time.sleep(2)  # Swarm begins an update a moment after it has accepted the spec
+        eventually(lambda: all(map(self._runs_on_alias, scene.replicas)), PATIENCE)
+        restarted = len(self._task_ids() - before)
+        read = [found for service in scene.replicas for found in self._read(service).values()]
+        self._say(
+            f"{restarted} tasks restarted; {read.count(version)} of {len(before)} read v{version}",
+            "green",
+        )
+        if read != [version] * len(before) or bool(restarted) != restarts:
+            self._deploy_failed = True
+
+    def _task_ids(self) -> set[str]:
+        engine = self.scene.engine
+        return {task["ID"] for service in self.scene.replicas for task in engine.tasks(service)}
+
+    def _runs_on_alias(self, service: str) -> bool:
+        engine = self.scene.engine
+        if engine.service(service).get("UpdateStatus", {}).get("State") == "updating":
+            return False
+        specs = [task["Spec"]["ContainerSpec"] for task in engine.tasks(service)]
+        names = [spec["Secrets"][0]["SecretName"] for spec in specs]
+        return names == [self.scene.secret] * self.scene.replicas[service]
 
     def fail(self, version: int) -> None:
         """Write a value on which the tasks crash, and read the outcome from Vault alone."""
@@ -149,8 +190,8 @@ class Story:
         if self.complete:
             self.console.print(
                 "\nEvery task read every good value, and no service lost a task. The bad value"
-                " was rolled back.\nThe demo now removes what it created. Next:"
-                " docs/tutorial/first-rotation.md"
+                " was rolled back.\nNo deploy undid a rotation.\nThe demo now removes what it"
+                " created. Next: docs/tutorial/first-rotation.md"
             )
         else:
             self.console.print("[red]Not everything was as it should be.[/]")
@@ -229,6 +270,9 @@ class Story:
             case {"event": "good", "docker_secret": name}:
                 self._say(f"bridge: {name} is good: every service has it")
                 self._good.add(name)
+            case {"event": "alias_switched", "secret": name, "version": version}:
+                self._say(f"bridge: the alias {name} holds v{version}")
+                self._aliased = version
             case {"event": "pruned", "docker_secret": name}:
                 self._say(f"bridge: removed {name}, which nothing needs any more")
             case {"event": event} if "level" not in line:  # a traceback

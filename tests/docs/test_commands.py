@@ -152,6 +152,8 @@ def test_the_demo(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.count("2 of 2 tasks") == 3
+    assert "3 tasks restarted; 3 of 3 read v4" in done.stdout
+    assert "0 tasks restarted; 3 of 3 read v4" in done.stdout
     assert "v5 failed on shop_" in done.stdout.partition("$ vault kv get")[2]
 
 
