@@ -170,6 +170,10 @@ class Lab:
         mapped = {self.name(service): dict(file) for service, file in services.items()}
         self._secrets[self.name(name)] = {**secret, "services": mapped}
 
+    def change(self, name: str, **keys: Any) -> None:
+        """Set keys of a secret that is in the configuration."""
+        self._secrets[self.name(name)].update(keys)
+
     def without(self, name: str) -> None:
         """Take a secret out of the configuration."""
         del self._secrets[self.name(name)]

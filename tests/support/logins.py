@@ -79,6 +79,7 @@ class LoginLoad:
         order: Of its updates.
         pause: Seconds between two logins of a task.
         healthcheck: Whether a task counts as running only once it has logged in.
+        create: Whether to create the service; else a stack takes ``command`` and ``mounts``.
         more: Further fields of ``Engine.create_service``.
     """
 
@@ -95,6 +96,7 @@ class LoginLoad:
         order: str = "start-first",
         pause: float = 0.25,
         healthcheck: bool = True,
+        create: bool = True,
         **more: Any,
     ) -> None:
         self._folder = lab.folder / f"logins-{service}"
@@ -102,20 +104,23 @@ class LoginLoad:
         self._read: dict[str, int] = {}
         self._users: dict[str, str] = {}
         self._logins: list[Login] = []
-        command = [
+        self.mounts = _mounts(postgres.sockets, self._folder)
+        self.command = [
             *(sys.executable, "-I", "-B", _PROGRAM),
             *(f"/run/secrets/{target}", _RESULTS, _SOCKETS),
             *(str(postgres.port), database.name, str(pause)),
         ]
+        if not create:
+            return
         lab.service(
             service,
             runs=False,
             replicas=replicas,
-            command=command,
+            command=self.command,
             secrets=[(secret, target)],
             update={"Order": order},
             Env=["TASK={{.Task.ID}}"],
-            Mounts=_mounts(postgres.sockets, self._folder),
+            Mounts=self.mounts,
             **({"Healthcheck": _HEALTH} if healthcheck else {}),
             **more,
         )

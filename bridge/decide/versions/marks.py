@@ -84,8 +84,6 @@ def deletion_marks(target: Target) -> Iterator[Annotate]:
         deletion = target.deletions.get(version.id, Deletion.NONE)
         if deletion == version.deletion:
             continue
-        if deletion == Deletion.DELETED and version.declared_unused:
-            continue  # it is withheld already, and a path may have many such
         if deletion:
             why = f"it is {deletion} in Vault: no further service gets it"
             put = {DELETION: deletion.value}

@@ -225,7 +225,7 @@ def test_a_version_is_known_by_its_labels_whatever_its_name(name: str) -> None:
     """Names of former releases had a longer suffix; nothing is made or rolled for that."""
     born = "2026-11-20T00:00:00Z"
     second = secret_of(1, born=born, docker_name=name, labels=GOOD)
-    first = secret_of(1, labels=NOTED)
+    first = secret_of(1, labels=NOTED | {DELETION: "deleted"})
     world = world_of(document(1, born=born), [first, second], [service_of("api", name)])
     plan = plan_of(desired_of("api"), world)
     assert not plan.chains
