@@ -50,7 +50,8 @@ def adopt(
     Without NAME it looks at all secrets of the configuration. It compares each hand-made NAME_vN
     with the versions in Vault. The engine does that without revealing the value. A Docker secret
     with the content of a version becomes that version. A secret that matches no version is never
-    removed, and `rollback NAME --to DOCKER_SECRET` returns to it.
+    removed, and `rollback NAME --to DOCKER_SECRET` returns to it. The exception is one with the
+    name of an `alias`, which the first switch replaces.
 
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
@@ -160,8 +161,11 @@ def _words(name: str, each: Compared) -> str:
             ", the current one" if each.current else ""
         )
     else:
-        what = f"the same as {each.same.name}" if each.same else "not in Vault"
-        words = f"{what}, kept: `vault-bridge rollback {name} --to {each.docker.name}`"
+        words = f"the same as {each.same.name}" if each.same else "not in Vault"
+    if each.is_alias:
+        words += "; becomes the alias, and is replaced once a newer version is good"
+    elif not each.equal:
+        words += f", kept: `vault-bridge rollback {name} --to {each.docker.name}`"
     if not each.services:
         return words
     stay = "" if each.current else ", which stays there until the next version"

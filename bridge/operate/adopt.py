@@ -43,6 +43,7 @@ class Compared:
         same: Another one with the same content, which is adopted as a version; None if none is.
         current: Whether that is Vault's current version.
         services: Names of the services that refer to it, sorted.
+        is_alias: Whether it has the name of an alias, so that the first switch removes it.
         only_alias: Whether it becomes no version, and only gives its name to the alias.
     """
 
@@ -51,6 +52,7 @@ class Compared:
     current: bool
     services: tuple[str, ...]
     same: DockerSecret | None = None
+    is_alias: bool = False
     only_alias: bool = False
 
     @property
@@ -106,7 +108,8 @@ def compare(
     """
     if never_adopted(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
         return tuple(_as_alias(docker, view) for _, docker in aliases)
-    further = (*patterns, *secret.adopt_names, *(name for _, name in secret.aliases))
+    alias_names = [name for _, name in secret.aliases]
+    further = (*patterns, *secret.adopt_names, *alias_names)
     named = made_for(instance, secret.name, further, view)
     made = [each for each in named if (owners or {}).get(each.name, secret.name) == secret.name]
     if not made:
@@ -131,6 +134,7 @@ def compare(
             current=equals.get(each.id) == current,
             services=tuple(sorted(s.name for s in view.services_by_secret.get(each.id, ()))),
             same=same.get(each.id),
+            is_alias=each.name in alias_names,
         )
         for each in made
     )
@@ -138,7 +142,9 @@ def compare(
 
 def _as_alias(docker: DockerSecret, view: SwarmView) -> Compared:
     services = tuple(sorted(s.name for s in view.services_by_secret.get(docker.id, ())))
-    return Compared(docker=docker, equal=None, current=False, services=services, only_alias=True)
+    return Compared(
+        docker=docker, equal=None, current=False, services=services, is_alias=True, only_alias=True
+    )
 
 
 def _matched(

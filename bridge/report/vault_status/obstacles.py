@@ -38,17 +38,21 @@ def of_services(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
         yield Obstacle(f"the listed service {name} does not exist", step, holds=True)
     for name in (s.name for s in condition.services if s.reason == Reason.WOULD_RERUN):
         if service := swarm.service_by_name.get(name):
-            yield _not_updated(service, condition.name)
+            yield _not_updated(service, condition.name, swarm)
 
 
-def _not_updated(service: Service, secret: str) -> Obstacle:
+def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
     text = f"{service.name} is not updated, since that would run it again"
     if service.kind == Kind.REPLICATED:
         scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
         return Obstacle(text, f"once {service.name} has finished, `{scale}`", holds=True)
     remove = encode.shell("docker", "service", "rm", service.name)
     step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
-    step += f" {secret} if it is listed; or deploy its next run with `vault-bridge render`"
+    step += f" {secret} if it is listed"
+    if any(service in users for users in swarm.services_by_alias.values()):
+        step += "; the next deploy creates it again"
+    else:
+        step += "; or deploy its next run with `vault-bridge render`"
     return Obstacle(text, step, holds=True)
 
 
