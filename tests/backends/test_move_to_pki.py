@@ -14,7 +14,7 @@ from cryptography import x509
 from tests.backends.test_certificates import _MACHINE, _NGINX, accepts
 from tests.integration.test_certificates import _new_issuer, _section, pki  # noqa: F401
 from tests.support.granted import grant
-from tests.support.holders import GATE, Holders, Load
+from tests.support.holders import GATE, Files, Holders, Load
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, PrivateSwarm
 
@@ -53,64 +53,99 @@ class Shop(Holders):
         subprocess.run([*words, self._lab.name("shop")], env=environ, check=True)
 
 
-def test_it_moves_gains_a_name_changes_its_issuer_and_is_deployed_again(
-    lab,
-    require,
-    pki,  # noqa: F811
-    record_property,
-):
+class Move:
+    """The stack on a hand-made pair, two issuers, and a client that trusts both."""
+
+    def __init__(self, lab, mount: str) -> None:
+        self._lab, self._mount = lab, mount
+        _new_issuer(lab, mount, "second")
+        lab.vault.put(f"{mount}/config/issuers", default="first")
+        roots = (lab.vault.get(f"{mount}/issuer/{name}") for name in ("first", "second"))
+        trusted = "\n".join(root["certificate"] for root in roots)
+        self._client = ssl.create_default_context(cadata=trusted)
+        by_hand = lab.vault.put(f"{mount}/issue/web", common_name=NAME)["data"]
+        lab.swarm.create_secret(lab.name("site.crt"), by_hand["certificate"].encode())
+        lab.swarm.create_secret(lab.name("site.key"), by_hand["private_key"].encode())
+        self.shop = shop = Shop(lab)
+        shop.deploy()
+        eventually(lambda: len(shop.tasks()) == 2)
+        self.load = Load(shop, partial(accepts, lab, shop, context=self._client, name=NAME), 0.05)
+
+    def configure(self, keys, **more) -> None:
+        """Write the secret, with further ``keys`` for each hand-made name."""
+        fields = {"cert": "certificate", "key": "private_key"}
+        files = {f: {"field": fields[f], **keys(self._lab.name(name))} for f, name in PAIR.items()}
+        self._lab.issued("tls", {"shop_web": {}}, pki=_section(self._mount, **more), files=files)
+
+    def sync(self) -> Files:
+        """Return what all tasks have afterwards, once the client has accepted it."""
+        self._lab.cli("check")
+        self._lab.cli("sync")
+        held = self.shop.held()
+        self.load.wait_for(held, 10)
+        self._lab.canaries.append(held["key"].splitlines()[1])
+        return held
+
+    def gain_a_name_and_change_the_issuer(self, keys) -> Files:
+        self.configure(keys, alt_names=[FURTHER])
+        self.sync()
+        assert accepts(self._lab, self.shop, self.shop.tasks()[0], self._client, FURTHER)
+        self._lab.vault.put(f"{self._mount}/config/issuers", default="second")
+        held = self.sync()
+        served = x509.load_pem_x509_certificate(held["cert"].encode())
+        assert served.issuer.rfc4514_string() == "CN=second"
+        return held
+
+
+@pytest.fixture
+def move(lab, require, pki, record_property):  # noqa: F811
     require("nginx")
     if not isinstance(lab.swarm, PrivateSwarm):
         pytest.skip("the tasks see this machine's files, which needs a private engine")
-    _new_issuer(lab, pki, "second")
-    lab.vault.put(f"{pki}/config/issuers", default="first")
-    roots = (lab.vault.get(f"{pki}/issuer/{name}")["certificate"] for name in ("first", "second"))
-    client = ssl.create_default_context(cadata="\n".join(roots))
-    by_hand = lab.vault.put(f"{pki}/issue/web", common_name=NAME)["data"]
-    lab.swarm.create_secret(lab.name("site.crt"), by_hand["certificate"].encode())
-    lab.swarm.create_secret(lab.name("site.key"), by_hand["private_key"].encode())
-    shop = Shop(lab)
-    shop.deploy()
-    eventually(lambda: len(shop.tasks()) == 2)
-
-    def configure(**more):
-        files = {
-            "cert": {"field": "certificate", "adopt_names": [lab.name("site.crt")]},
-            "key": {"field": "private_key", "adopt_names": [lab.name("site.key")]},
-        }
-        lab.issued("tls", {"shop_web": {}}, pki=_section(pki, **more), files=files)
-
-    def sync_to(version):
-        lab.cli("check")
-        lab.cli("sync")
-        assert lab.swarm.references(shop.name) == {f: lab.name(f"tls_{f}_v{version}") for f in PAIR}
-        load.wait_for(shop.held(), 10)
-        lab.canaries.append(shop.held()["key"].splitlines()[1])
-
-    load = Load(shop, partial(accepts, lab, shop, context=client, name=NAME), 0.05)
+    made = Move(lab, pki)
     try:
-        load.wait_for(shop.held(), 10)
-        configure()
-        grant(lab)
-        sync_to(1)
-        configure(alt_names=[FURTHER])
-        sync_to(2)
-        assert accepts(lab, shop, shop.tasks()[0], client, FURTHER)
-        lab.vault.put(f"{pki}/config/issuers", default="second")
-        sync_to(3)
-        served = x509.load_pem_x509_certificate(shop.held()["cert"].encode())
-        assert served.issuer.rfc4514_string() == "CN=second"
-
-        tasks = {task.id for task in shop.tasks()}
-        (lab.folder / "versions.yml").write_text(lab.cli("render", str(shop.file)))
-        shop.deploy(lab.folder / "versions.yml")
-        sync_to(3)
-        assert {task.id for task in shop.tasks()} == tasks
-
-        shop.deploy()  # the old pair comes back, and is replaced again
-        assert lab.swarm.references(shop.name) == {f: lab.name(key) for f, key in PAIR.items()}
-        sync_to(3)
+        made.load.wait_for(made.shop.held(), 10)
+        yield made
     finally:
-        load.stop()
-    assert not load.failures
-    record_property("handshakes", len(load.accepted))
+        made.load.stop()
+    assert not made.load.failures
+    record_property("handshakes", len(made.load.accepted))
+
+
+def test_with_former_names_and_render(lab, move):
+    def keys(name):
+        return {"adopt_names": [name]}
+
+    shop, by_hand = move.shop, move.shop.held()
+    move.configure(keys)
+    grant(lab)
+    assert move.sync() != by_hand
+    newest = move.gain_a_name_and_change_the_issuer(keys)
+
+    tasks = {task.id for task in shop.tasks()}
+    (lab.folder / "versions.yml").write_text(lab.cli("render", str(shop.file)))
+    shop.deploy(lab.folder / "versions.yml")
+    assert move.sync() == newest
+    assert {task.id for task in shop.tasks()} == tasks
+
+    shop.deploy()  # the old pair comes back, and is replaced again
+    assert lab.swarm.references(shop.name) == {f: lab.name(key) for f, key in PAIR.items()}
+    assert move.sync() == newest
+
+
+def test_with_aliases_and_the_unchanged_stack(lab, move):
+    def keys(name):
+        return {"alias": name}
+
+    shop, by_hand = move.shop, move.shop.held()
+    move.configure(keys)
+    grant(lab)
+    lab.cli("adopt", lab.name("tls"))
+    assert move.sync() != by_hand
+    newest = move.gain_a_name_and_change_the_issuer(keys)
+
+    tasks = {task.id for task in shop.tasks()}
+    shop.deploy()
+    eventually(lambda: len({task.id for task in shop.tasks()} - tasks) == 2)
+    assert move.sync() == newest
+    assert lab.swarm.references(shop.name) == {f: lab.name(key) for f, key in PAIR.items()}
