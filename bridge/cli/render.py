@@ -42,6 +42,12 @@ def _compose_version(_context: click.Context, _option: click.Parameter, value: s
     callback=_compose_version,
     help="`version`, as the stack's file has it. Default: that of COMPOSE_FILE.",
 )
+@click.option(
+    "--instance",
+    metavar="NAME",
+    default="",
+    help="Name only this instance's secrets. Default: the configuration's; without one, all.",
+)
 @click.option("--own", is_flag=True, help="Print the names of the bridge's own Docker configs.")
 @click.pass_obj
 def render(
@@ -52,6 +58,7 @@ def render(
     own: bool,
     files: tuple[str, ...] = (),
     stack: str = "",
+    instance: str = "",
 ) -> None:
     """Print the current Docker secrets' names for `docker stack deploy`.
 
@@ -59,7 +66,10 @@ def render(
     only the swarm. Secrets without any version yet are left out, and the exit code is then 3.
 
     Given the stack's files, it writes the override under the keys that they use. Otherwise the keys
-    are the secrets' names and their `stack_keys`.
+    are the secrets' names and their `stack_keys`. A key that names an alias is left alone.
+
+    The configuration needs no `vault`. Without a configuration, the engine is that of the `docker`
+    command, as by $DOCKER_HOST, and the secrets are those that a bridge has mirrored there.
 
     With `--own` it prints names for the Docker configs of the bridge's own stack, made from the
     content of the configuration and of the `haproxy.cfg` beside it. A Docker config never changes,
@@ -67,12 +77,12 @@ def render(
     """
     if (own or env) and (files or stack):
         raise click.UsageError("COMPOSE_FILE and --stack are for the override file only")
-    if own and (env or compose_version):
+    if own and (env or compose_version or instance):
         raise click.UsageError("--own is a file of its own, with the stack's version")
     if own:
         _print_own(options)
         return
-    absent = _print_names(options, read_stack(files, stack), compose_version, env=env)
+    absent = _print_names(options, read_stack(files, stack), compose_version, instance, env=env)
     if absent:
         say(
             f"No version of {', '.join(absent)} is mirrored yet that may be deployed;"
@@ -94,27 +104,78 @@ def _print_own(options: Options) -> None:
     click.echo(own_configs(instance, there), nl=False)
 
 
-def _print_names(options: Options, stack: Stack, version: str, *, env: bool) -> tuple[str, ...]:
+def _print_names(
+    options: Options, stack: Stack, version: str, instance: str, *, env: bool
+) -> tuple[str, ...]:
     """Print the names in the requested form; return the secrets that have no version."""
-    from bridge.decide.inferred import with_mirrored
-    from bridge.observe.swarm.read import look_at_swarm
-    from bridge.report.setup.render import current_names, override, variables
-    from bridge.servers.swarm import Swarm
+    from bridge.report.setup.render import current_names, merged, override, variables
 
-    configuration = options.load()
-    with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, configuration.desired.instance, time.time())
-    desired = with_mirrored(configuration.desired, view)
-    names = current_names(desired, view)
-    if stack.name or stack.services or not (env or options.as_json):
-        names = names.by_key(_keys(stack, desired, view))
-    _warn_of_pending(names, view)
+    by_keys = bool(stack.name or stack.services) or not (env or options.as_json)
+    by_instance: dict[str, Names] = {}
+    known_keys: set[str] = set()
+    for desired, view in _read_instances(options, instance):
+        names = current_names(desired, view)
+        if by_keys:
+            keys = _keys(stack, desired, view)
+            known_keys.update(key for key, name in keys.items() if name)
+            names = _without_aliases(names.by_key(keys), stack, keys, desired, view)
+        _warn_of_pending(names, view)
+        by_instance[desired.instance] = names
+    names = merged(by_instance)
+    if others := [key for key in stack.used() if key not in known_keys]:
+        say(f"Left out, since they name no secret of the bridge: {', '.join(others)}", err=True)
     if options.as_json:
         current = {name: mirror.docker_name for name, mirror in names.current.items()}
         print_json({"secrets": current, "absent": list(names.absent)})
     else:
         click.echo(variables(names) if env else override(names, version or stack.version), nl=False)
     return names.absent
+
+
+def _read_instances(options: Options, instance: str) -> list[tuple[Desired, SwarmView]]:
+    """Return the secrets of each instance that is meant, with the swarm as that instance sees it.
+
+    Raises:
+        ConfigError, SwarmUnreachable, NothingMirrored
+    """
+    from bridge.decide.inferred import with_mirrored
+    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.report.setup.from_labels import chosen_instances, desired_from_labels
+    from bridge.servers.swarm import Swarm
+
+    configuration = options.load(swarm_only=True)
+    configured, docker = configuration.desired, configuration.settings.docker
+    with closing(Swarm(docker)) as swarm:
+        view = look_at_swarm(swarm, configured.instance, time.time())
+        if (configured.secrets or configured.trees) and instance in ("", configured.instance):
+            return [(with_mirrored(configured, view), view)]
+        if options.expects_a_file and not instance:
+            instance = configured.instance
+        found = []
+        for name in chosen_instances(instance, view, docker.host):
+            # Only the read for an instance notices its labels of a newer layout.
+            own = view if name == configured.instance else look_at_swarm(swarm, name, time.time())
+            found.append((desired_from_labels(name, own), own))
+        return found
+
+
+def _without_aliases(
+    names: Names, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
+) -> Names:
+    from bridge.report.setup.alias_keys import alias_keys
+
+    aliases = alias_keys(stack, keys, desired, view)
+    names = names.without(aliases)
+    if stack.services and aliases:
+        say(f"Left alone, since they name an alias: {', '.join(aliases)}", err=True)
+    elif aliases:
+        # The swarm does not store what a key names.
+        say(
+            f"Taken for aliases, and left alone: {', '.join(aliases)}. If the stack names a version"
+            " there, or an alias under another key, use `vault-bridge render COMPOSE_FILE`.",
+            err=True,
+        )
+    return names
 
 
 def _warn_of_pending(names: Names, view: SwarmView) -> None:
@@ -136,10 +197,7 @@ def _keys(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
     from bridge.report.setup.render import assumed_keys, keys_in_configuration, keys_in_files
 
     if stack.services:
-        keys = keys_in_files(stack, desired, view)
-        if others := [key for key, name in keys.items() if not name]:
-            say(f"Left out, since they name no secret of the bridge: {', '.join(others)}", err=True)
-        return keys
+        return keys_in_files(stack, desired, view)
     keys = keys_in_configuration(stack.name, desired, view)
     if assumed := assumed_keys(stack.name, desired, view):
         say(

@@ -158,12 +158,26 @@ class Options:
             name = None
         return name or self.load().desired.instance
 
-    def load(self, *, apply_fields: bool = False) -> Configuration:
-        """Read the configuration. Raises ``ConfigError``."""
+    @property
+    def expects_a_file(self) -> bool:
+        """Whether a configuration file was named, or is in the default place."""
+        return self.config != DEFAULT_CONFIG or os.path.lexists(DEFAULT_CONFIG)
+
+    def load(self, *, apply_fields: bool = False, swarm_only: bool = False) -> Configuration:
+        """Read the configuration. Raises ``ConfigError``.
+
+        Args:
+            swarm_only: Whether the command does without ``vault``, and even without a file.
+        """
         from bridge.config import load
+        from bridge.config.without_vault import load_without_vault
         from bridge.runtime.processes import this_host
 
-        configuration = load(self.config, os.environ)
+        if swarm_only:
+            file = self.config if self.expects_a_file else None
+            configuration = load_without_vault(file, os.environ)
+        else:
+            configuration = load(self.config, os.environ)
         desired = replace(configuration.desired, apply_fields=apply_fields)
         configuration = replace(configuration, desired=desired)
         logs.identify(desired.instance, this_host())

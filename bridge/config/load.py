@@ -31,6 +31,7 @@ from bridge.config.secrets import (
     probes_of,
 )
 from bridge.config.validation_errors import translated
+from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError, Problem
 from bridge.keys.values import in_folder
 from bridge.model.configuration.desired import (
@@ -120,7 +121,12 @@ def load(file: str, environ: Mapping[str, str]) -> Configuration:
     Raises:
         ConfigError: It cannot be used; every mistake is named, none with a value.
     """
-    source, folder = read_whole(file), Path(file).absolute().parent
+    return configuration_of(read_whole(file), environ)
+
+
+def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuration:
+    """Check what was read of a configuration file: see ``load``."""
+    folder = Path(source.file).absolute().parent
     fill_in(source.data)
     from_environment = fill_from(source.data, environ)
     problems = [*source.problems, *contradictions(source)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.encode.yaml import dump_compose
@@ -19,6 +19,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.names import name_of_file
+from bridge.report.setup.alias_keys import alias_names
 from bridge.report.setup.stack_file import Stack
 
 OWN_VERSION = "3.9"
@@ -50,11 +51,39 @@ class Names:
         needed = set(keys.values())
         return Names(current, tuple(name for name in self.absent if name in needed))
 
+    def without(self, keys: Collection[str]) -> Names:
+        """Return the names without some keys; a secret without a version is still absent."""
+        current = {key: version for key, version in self.current.items() if key not in keys}
+        return Names(current, self.absent)
+
+
+def merged(by_instance: Mapping[str, Names]) -> Names:
+    """Return the names of several instances as one.
+
+    Raises:
+        AmbiguousKey: Two instances have a secret of the same name.
+    """
+    owners: dict[str, str] = {}
+    current: dict[str, SecretVersion] = {}
+    absent: list[str] = []
+    for instance, names in by_instance.items():
+        for name in (*names.current, *names.absent):
+            if owners.setdefault(name, instance) != instance:
+                raise AmbiguousKey(
+                    f"the instances {owners[name]} and {instance} both have {name}",
+                    hint="choose one with --instance",
+                )
+        current |= names.current
+        absent += names.absent
+    return Names(current, tuple(absent))
+
 
 def current_names(desired: Desired, swarm: SwarmView) -> Names:
     """Return the newest versions that are neither set aside for a service, ended nor withheld."""
     found: dict[str, SecretVersion] = {}
     for secret in desired.secrets:
+        if any(unread.may_be_of(secret.name) for unread in swarm.unread):
+            continue  # that may be the newest version, and the others outdated
         own = swarm.mirrors_of(desired.instance, secret.name)
         own = tuple(version for version in own if version.identity.source == secret.source)
         newest = next((version for version in own if _may_be_deployed(version, own, swarm)), None)
@@ -201,7 +230,7 @@ def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
         for secret in desired.secrets
         for name, file in secret.former_names.items()
     }
-    return made | _own_names(desired) | adopted
+    return made | _own_names(desired) | adopted | alias_names(desired, swarm)
 
 
 def _own_names(desired: Desired) -> dict[str, str]:

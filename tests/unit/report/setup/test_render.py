@@ -7,16 +7,31 @@ from dataclasses import replace
 import pytest
 
 from bridge.config.yaml_file import Source
+from bridge.model.stored.alias import alias_labels
+from bridge.model.swarm.view import Unread
+from bridge.model.versions.labels import DELETION, RETIRED, UNUSED
+from bridge.report.setup.alias_keys import alias_keys
+from bridge.report.setup.from_labels import NothingMirrored, chosen_instances, desired_from_labels
 from bridge.report.setup.render import (
     AmbiguousKey,
     assumed_keys,
     current_names,
     keys_in_configuration,
     keys_in_files,
+    merged,
     variables,
 )
 from bridge.report.setup.stack_file import Stack
-from tests.support.builders import desired_of, reference, secret_of, service_of, wanted, world_of
+from bridge.sources.kv.source import KvPath
+from tests.support.builders import (
+    desired_of,
+    foreign,
+    reference,
+    secret_of,
+    service_of,
+    wanted,
+    world_of,
+)
 
 
 def test_a_name_that_no_variable_can_make_is_told_in_a_comment() -> None:
@@ -67,3 +82,62 @@ def test_the_keys_of_one_stack_do_not_reach_another():
     for unknown in ("", "blgo"):
         with pytest.raises(AmbiguousKey, match="blog, wiki"):
             keys_in_configuration(unknown, desired, swarm)
+
+
+LATELY = "2026-11-20T00:00:00Z"
+
+
+def names_from_labels(swarm, instance="default"):
+    return current_names(desired_from_labels(instance, swarm), swarm)
+
+
+@pytest.mark.parametrize("labels", [{UNUSED: LATELY}, {RETIRED: LATELY}, {DELETION: "destroyed"}])
+def test_labels_alone_name_no_withheld_version(labels):
+    names = names_from_labels(world_of({}, [secret_of(1, labels=labels)]).swarm)
+    assert (names.current, names.absent) == ({}, ("db",))
+
+
+def test_no_older_version_is_named_beside_one_that_cannot_be_read():
+    swarm = world_of({}, [secret_of(1)], unread=(Unread("secret", "id", "db_v2"),)).swarm
+    assert names_from_labels(swarm).absent == ("db",)
+
+
+def test_after_a_change_of_path_the_source_in_use_counts():
+    secrets = [secret_of(9, age=1), secret_of(1, path=KvPath("", "secret", "new"))]
+    swarm = world_of({}, secrets, [service_of("api", "db_v1")]).swarm
+    assert names_from_labels(swarm).current["db"].docker_name == "db_v1"
+
+
+def test_a_name_that_two_instances_have_is_not_guessed():
+    swarm = world_of({}, [secret_of(1), secret_of(2, instance="other")]).swarm
+    instances = chosen_instances("", swarm, "host")
+    with pytest.raises(AmbiguousKey, match="default and other"):
+        merged({instance: names_from_labels(swarm, instance) for instance in instances})
+
+
+def test_a_swarm_without_a_bridge_is_no_success():
+    with pytest.raises(NothingMirrored):
+        chosen_instances("", world_of({}, [foreign("db")]).swarm, "host")
+
+
+ALIAS = replace(foreign("db-pw"), labels=alias_labels("default", "db", "", "id-db_v1"))
+CONFIGURED = replace(wanted("db"), aliases=(("", "db-pw"),))
+
+
+@pytest.mark.parametrize(
+    ("secret", "docker_secrets", "left_alone"),
+    [
+        (wanted("db"), [secret_of(1), ALIAS], ["a"]),
+        (CONFIGURED, [secret_of(1)], ["a"]),
+        (CONFIGURED, [secret_of(1), foreign("db-pw")], []),
+        (CONFIGURED, [secret_of(1, labels={DELETION: "destroyed"}), secret_of(2), ALIAS], []),
+    ],
+)
+def test_a_key_that_names_a_usable_alias_is_left_alone(secret, docker_secrets, left_alone):
+    desired, swarm = desired_of(secrets=[secret]), world_of({}, docker_secrets).swarm
+    stack = stack_of(a="db-pw")
+    keys = keys_in_files(stack, desired, swarm)
+    assert keys == {"a": "db"}
+    assert alias_keys(stack, keys, desired, swarm) == left_alone
+    assert alias_keys(stack_of(a="db_v1"), keys, desired, swarm) == []
+    assert bool(alias_keys(Stack(), {"db": "db"}, desired, swarm)) == bool(left_alone)

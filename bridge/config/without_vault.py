@@ -1,0 +1,46 @@
+"""Reads the configuration for a command that needs only the swarm, as in a deploy pipeline."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import replace
+
+from bridge.config.include import read_whole
+from bridge.config.load import Configuration, configuration_of
+from bridge.config.yaml_file import Source
+from bridge.sources.validation import mapping
+
+_NO_VAULT = {
+    "address": "https://vault.invalid",
+    "auth": {"method": "token", "token_file": os.devnull},
+    "custody": {},
+}
+"""Stands in for the keys that the schema demands."""
+
+_NAMES_SECRETS = ("namespace", "status")
+"""The keys of ``vault`` that decide which sources and trees are meant."""
+
+
+def load_without_vault(file: str | None, environ: Mapping[str, str]) -> Configuration:
+    """Read a configuration whose ``vault`` may be absent; ``settings.vault`` is a placeholder.
+
+    Args:
+        file: None if there is none, so that only the environment names the engine.
+
+    Raises:
+        ConfigError: It cannot be used.
+    """
+    source = Source(file="the environment") if file is None else read_whole(file)
+    given = mapping(source.data.get("vault"))
+    source.data["vault"] = _NO_VAULT | {key: given[key] for key in _NAMES_SECRETS if key in given}
+    # A pipeline may have these variables for a Vault of its own.
+    relevant = {
+        name: value
+        for name, value in environ.items()
+        if name == "VAULT_NAMESPACE" or not name.startswith("VAULT_")
+    }
+    configuration = configuration_of(source, relevant)
+    if configuration.desired.secrets or configuration.desired.trees:
+        return configuration
+    return replace(configuration, warnings=())  # a file with only `docker` or `instance` is meant
