@@ -19,12 +19,12 @@ beside=$(dirname "$(readlink -f "$0")")
 command -v docker >/dev/null || fail 4 "docker is not in the PATH"
 engine=${DOCKER_HOST:-$(docker context inspect --format '{{.Endpoints.docker.Host}}')}
 socket=${engine#unix://}
-[ "$socket" != "$engine" ] || fail 2 "docker points to $engine: run this on the manager itself"
-[ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use sudo"
+remote=''
+[ "$socket" != "$engine" ] || remote=yes
+[ -n "$remote" ] || [ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use sudo"
 bridges() {
   docker ps -q -f status=running -f "label=com.docker.swarm.service.name=${stack}_bridge"
 }
-bridge=$(bridges | head -n 1)  # the newest
 deployed() {
   docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" \
     "${stack}_bridge" 2>/dev/null || true
@@ -47,6 +47,66 @@ share() {  # shows a path of this machine in the container, unless it would hide
   [ ! -e "$path" ] || add -v "$path:$path"
 }
 
+# A remote engine would mount its own paths in place of this machine's. `render` needs none: it
+# reads the deployed configuration, and gets copies of the stack's files.
+render_remotely() {
+  elsewhere="docker points to $engine, where only \`render\` works: run this on the manager itself"
+  [ "${BRIDGE_CONFIG:-$folder/$config}" = "$folder/$config" ] || fail 2 "$elsewhere, or unset BRIDGE_CONFIG"
+  work=$(mktemp -d)
+  made=''
+  trap 'rm -rf "$work"; [ -z "$made" ] || docker rm -fv "$made" >/dev/null 2>&1' EXIT
+  trap 'exit 1' INT TERM HUP
+  subcommand='' before='' count=0
+  for word; do
+    shift
+    case $before in
+      --stack | --instance | --compose-version | --log-level | --log-format) ;;
+      *) case $word in
+           -c* | --config | --config=* | --own) fail 2 "$word reads files of this machine, and $elsewhere" ;;
+           -?*) ;;
+           *) if [ -z "$subcommand" ]; then
+                subcommand=$word
+                [ "$subcommand" = render ] || fail 2 "$elsewhere"
+              else
+                count=$((count + 1))
+                copy=$count/$(basename -- "$word")
+                mkdir "$work/$count"
+                cat -- "$word" >"$work/$copy" || fail 2 "$word cannot be read"
+                pass $(variables_in "$work/$copy")
+                word=$copy
+              fi ;;
+         esac ;;
+    esac
+    before=$word
+    set -- "$@" "$word"
+  done
+  [ "$subcommand" = render ] || fail 2 "$elsewhere"
+  docker version >/dev/null || fail 4 "cannot use $engine"
+  image=$(deployed '{{.Image}}')
+  [ -n "$image" ] || fail 4 "$engine is no manager of a swarm with the service ${stack}_bridge"
+  # The machine may run several engines, so the usual path is no safe guess.
+  socket=$(docker service inspect "${stack}_proxy" --format \
+    '{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{if eq .Target "/var/run/docker.sock"}}{{.Source}}{{end}}{{end}}') || true
+  socket=${ENGINE_SOCKET:-$socket}
+  [ -n "$socket" ] || fail 2 "set ENGINE_SOCKET to the path of the engine's socket on the manager"
+  # Root opens the socket whatever its group is, and has no capabilities.
+  made=$(docker create --read-only --no-healthcheck --log-driver none --userns host \
+    --security-opt no-new-privileges --security-opt label=disable --network none \
+    --user 0:0 --cap-drop ALL -v /files --workdir /files \
+    --mount "type=bind,source=$socket,target=/var/run/docker.sock" \
+    --mount "type=bind,source=$socket,target=/run/engine/engine.sock" $options \
+    -e PATH=/opt/vault-bridge/bin -e TMPDIR=/dev/shm -e "BRIDGE_IMAGE=$image" -e "BRIDGE_STACK=$stack" \
+    -e "BRIDGE_CONFIG=$folder/$config" -e "BRIDGE_STACK_CONFIG=$folder/$config" \
+    -e "BRIDGE_STACK_FILE=$folder/$stack_file" "$image" "$@") || fail 4 "cannot run $image on $engine"
+  docker cp "$work/." "$made:/files" >/dev/null || fail 4 "cannot copy the files to $engine"
+  docker start --attach "$made"
+}
+if [ -n "$remote" ]; then
+  render_remotely "$@"
+  exit
+fi
+
+bridge=$(bridges | head -n 1)  # the newest
 subcommand='' before='' watch='' image=${BRIDGE_IMAGE:-}
 for word; do
   case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from bridge.model.versions.labels import ASIDE, GOOD
+from bridge.sidecar.launcher import Launcher
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import Registry, debian, docker, import_bridge, import_haproxy, wheels
@@ -25,6 +26,7 @@ from tests.support.postgres import Postgres
 from tests.support.processes import eventually
 from tests.support.relay import Relay
 from tests.support.requirements import missing
+from tests.support.ssh import SshServer
 from tests.support.stack import BridgeStack
 from tests.support.swarm import Engine, PrivateSwarm
 from tests.support.vault import VaultServer
@@ -78,6 +80,41 @@ def stack(
     lab.docker_host = swarm.host
     made.close()
     lab.close()
+
+
+def test_the_launcher_renders_through_a_remote_engine(
+    stack: tuple[Lab, BridgeStack], ssh_server: SshServer
+) -> None:
+    lab, bridges = stack
+    bridges.deploy()
+    eventually(lambda: lab.versions("db") == {1})
+    runner = lab.folder / "runner"  # it has the launcher, and no configuration
+    runner.mkdir()
+    launcher = Launcher(runner / "bridge.yaml", runner / "bridge.yml", bridges.name, "unused")
+    launcher.file.write_text(launcher.text())
+    (runner / "my stack.yml").write_text("services: {web: {secrets: [pw]}}")
+    secrets = "secrets: {pw: {external: true, name: '${PW_NAME}'}}"
+    host = ssh_server.address(lab.swarm.host.removeprefix("unix://"))
+    environ = lab.environ(DOCKER_HOST=host, PATH=ssh_server.client(), PW_NAME=lab.name("db_v9"))
+
+    def render(*words: str) -> subprocess.CompletedProcess[str]:
+        command = ["sh", str(launcher.file), "render", *words]
+        return subprocess.run(
+            command,
+            cwd=runner,
+            env=environ,
+            input=secrets,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    done = render("--json", "my stack.yml", "-")
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout)["secrets"] == {"pw": lab.name("db_v1")}
+    assert render("--env").returncode == 3  # the bridge's own credential has no version
+    containers = lab.swarm.call("GET", "/containers/json?all=1")
+    assert not [each for each in containers if " render" in each["Command"]]
 
 
 def _has(lab: Lab, value: str) -> None:

@@ -191,6 +191,22 @@ def test_the_launcher_passes_the_variables_of_any_stack_file(launch, tmp_path, e
     assert (tmp_path / "docker.stdin").read_bytes() == stack
 
 
+@pytest.mark.parametrize(
+    "words",
+    [["status"], ["deploy"], [], ["pause", "render"], ["render", "--own"], ["render", "-c", "x"]],
+)
+def test_a_remote_engine_is_not_given_paths_of_this_machine(tmp_path, words):
+    launcher = Launcher(tmp_path / "bridge.yaml", tmp_path / "bridge.yml", "bridge", "image")
+    launcher.file.write_text(launcher.text())
+    docker = tmp_path / "docker"
+    docker.write_text('#!/bin/sh\ntouch "$0.called"\n')
+    docker.chmod(0o755)
+    environ = {"PATH": f"{tmp_path}:{os.defpath}", "DOCKER_HOST": "ssh://manager.invalid"}
+    done = subprocess.run(["sh", launcher.file, *words], env=environ, check=False)
+    assert done.returncode == 2
+    assert not (tmp_path / "docker.called").exists()
+
+
 def test_a_watch_does_not_outlive_the_launcher(launch, tmp_path):
     """Docker's client exits when its terminal or pipe is gone, and leaves the container running."""
     killed = tmp_path / "docker.killed"
