@@ -10,6 +10,7 @@ from ipaddress import ip_address, ip_network
 from typing import Any, TypeVar
 
 from bridge.check.logins_and_probes import check_probes
+from bridge.check.stacks import check_stacks
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
 from bridge.decide.services.files import files_of
@@ -28,9 +29,8 @@ from bridge.model.swarm.view import SwarmView, hand_made_in_use
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
-from bridge.model.versions.names import is_hand_made
 from bridge.observe.swarm.read import look_at_swarm
-from bridge.report.setup.advice import advice, pinned_by, writable_mounts
+from bridge.report.setup.advice import advice, writable_mounts
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 
@@ -212,7 +212,7 @@ def _check_services(
                 image, tasks = (images or {}).get(_image(raw)), service.desired_tasks
                 for words in advice(raw, image, looked=images is not None, tasks=tasks):
                     yield Finding(Level.WARNING, service.name, words)
-    yield from _check_stacks(desired, view, services)
+    yield from check_stacks(desired, view)
 
 
 def _where(secret: DesiredSecret, mapping: ServiceMapping) -> str:
@@ -260,43 +260,6 @@ def _check_mapping(
                 f" taken as it is: `template_driver: {driver}` keeps templates"
             )
             yield Finding(Level.WARNING, where, message)
-
-
-def _check_stacks(
-    desired: Desired, view: SwarmView, services: Mapping[str, Json]
-) -> Iterator[Finding]:
-    """Note once for each service of a stack which of our secrets its next deploy may change."""
-    known = {secret.name: _names_of(secret, view, desired.instance) for secret in desired.secrets}
-    places: dict[str, list[DesiredSecret]] = {}
-    for secret in desired.secrets:
-        for mapping in secret.services:
-            places.setdefault(mapping.service, []).append(secret)
-    for name, secrets in places.items():
-        service = view.service_by_name.get(name)
-        raw = services.get(service.id) if service else None
-        if service is None or raw is None or service.reruns:
-            continue
-        stack, pinned = pinned_by(raw, frozenset().union(*(known[s.name] for s in secrets)))
-        if stack and pinned:
-            yield Finding(
-                Level.NOTE,
-                name,
-                f"it was deployed by the stack {stack} with {', '.join(pinned)}: where the stack's"
-                " file names a version, the next `docker stack deploy` sends it back there; let the"
-                " file take the current one from `vault-bridge render`",
-            )
-
-
-def _names_of(secret: DesiredSecret, view: SwarmView, instance: str) -> frozenset[str]:
-    """Return the names of the Docker secrets with versions of one, also of hand-made ones."""
-    stems = secret.known_as
-    hand_made = (
-        found.name
-        for found in view.secrets
-        if any(is_hand_made(stem, found.name) for stem in stems) and not view.is_a_bridges(found.id)
-    )
-    mirrors = view.mirrors_of(instance, secret.name)
-    return frozenset((*(file.name for m in mirrors for file in m.files.values()), *hand_made))
 
 
 def _driver(ref: Reference, view: SwarmView) -> str:

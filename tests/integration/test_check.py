@@ -163,7 +163,9 @@ def test_what_keeps_services_from_rolling_well(lab: Lab) -> None:
     assert "WouldRerun" in found["secrets.db.services.job"][0]
     assert "job" not in found
     stacked = "\n".join(found["stacked"])
-    assert f"note: it was deployed by the stack shop with {lab.name('db_v1')}" in stacked
+    assert "note: it belongs to the stack shop" in stacked
+    assert f"give {lab.name('db')} `alias: true`" in stacked
+    assert lab.name("db_v1") not in stacked  # the swarm does not tell what the stack's file names
     assert "vault-bridge render" in stacked
     assert any("autolock" in line for line in found["docker"])
 
