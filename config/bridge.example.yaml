@@ -87,7 +87,7 @@ retain:
 #   transit: {mount: transit, key: swarm-bridge-audit}   # Vault signs the chain
 # notify:                   # absent: nobody. Each entry is one receiver, by Apprise's URLs; `notify --test` tries them
 #   - url_file: /run/secrets/notify_security   # slack://, mailtos://, jsons://, ...: a credential, so in a file
-#     events: [failed, held, lease_danger, overdue, recovered, rotated]   # absent: all
+#     events: [failed, held, lease_danger, overdue, stale_deploy, recovered, rotated]   # absent: all
 #     held_after: 10m       # how long something is held before that is sent
 #     min_interval: 5m      # between two messages of one event with one cause
 #     secrets: ["shop_*"]   # absent: all

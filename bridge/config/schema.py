@@ -320,7 +320,9 @@ class Notify(Model):
     """File with the receiver's URL in Apprise's form (`slack://`, `mailtos://`, `jsons://`, ...),
     which also sets the format. It is a credential: the bridge reads it for each message, and shows
     it nowhere."""
-    events: list[Literal["failed", "held", "lease_danger", "overdue", "recovered", "rotated"]] = []
+    events: list[
+        Literal["failed", "held", "lease_danger", "overdue", "stale_deploy", "recovered", "rotated"]
+    ] = []
     """Which events are sent; all, without any."""
     held_after: Duration = 600.0
     """How long a hold lasts before it is sent. A problem that exists when this bridge begins to

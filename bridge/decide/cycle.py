@@ -17,6 +17,7 @@ from bridge.decide.credentials.generations import (
 from bridge.decide.decision import Decision, total
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.step import move_services
+from bridge.decide.stale_deploys import stale_deploys
 from bridge.decide.summary import summarise
 from bridge.decide.switch import switch_aliases
 from bridge.decide.upkeep import keep_up
@@ -53,9 +54,11 @@ def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -
     # 5. Which marks are due, which aliases are switched, and what can nothing need any more?
     aliases = switch_aliases(versions.targets, services, known)
     upkeep = keep_up(versions, services, known)
+    stale = stale_deploys(versions.targets, services, known)
 
     # 6. In sum: the plan, and how each secret is doing.
     steps = (credentials.decision, wishes.decision, versions.decision, services.decision, upkeep)
-    decided = total((aliases, *steps, Decision(holds=known.unmet)))
+    # A stale deploy is recorded before its repair and pruning remove the traces of it.
+    decided = total((aliases, stale, *steps, Decision(holds=known.unmet)))
     decided += expiry_alarms(generations, decided, known)
     return summarise(decided, versions, services, credentials, known, aliases=aliases)

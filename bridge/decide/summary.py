@@ -12,6 +12,7 @@ from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
 from bridge.decide.rollout.records import changed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
+from bridge.decide.stale_deploys import with_stale_deploys
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.overdue import Age, age_of, oldest_running, running_content_created
@@ -53,6 +54,7 @@ def summarise(
         decision.holds, versions, services, credentials, known, notices=changes | overdue
     )
     conditions = tuple(_with_age(each, ages) for each in _with_aliases(conditions, aliases))
+    conditions = tuple(with_stale_deploys(conditions, decision))
     names = frozenset(secret.name for secret in known.desired.secrets)
     moving = services.moving or _is_waited_for(wanted, conditions, known)
     wake = (*decision.wake, *(backoff.until for backoff in known.memory.backoffs.values()))

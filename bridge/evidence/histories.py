@@ -18,6 +18,7 @@ from bridge.model.text.times import known_moment
 from bridge.model.versions.overlap import Window
 
 _TROUBLE = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
+_BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
 _MADE = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}
 
 
@@ -270,7 +271,7 @@ def _history(secret: str, records: Sequence[Record]) -> History:
         command = _command(record)
         if command:
             commands.setdefault(json.dumps(command, sort_keys=True), (at, command))
-        if record.get("act") == Event.MOVED_BY_OTHERS:
+        if record.get("act") in _BY_OTHERS:
             moves.append((at, str(record.get("message", ""))))
             continue
         if not isinstance(name, str):

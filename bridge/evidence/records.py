@@ -149,6 +149,8 @@ def _asked_by(
     request = _request(action, fact, mirrors)
     if request is not None:
         return _by_request(request)
+    if action.reason in (Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK):
+        return {"kind": "others"}
     if action.reason in _BY_TIME:
         return {"kind": "schedule"}
     identity = _identity(action, fact, mirrors)

@@ -36,6 +36,8 @@ class Reason(StrEnum):
     SERVICE_GONE = "ServiceGone"
     OUTDATED = "Outdated"
     DRIFTED = "Drifted"
+    STALE_DEPLOY = "StaleDeploy"
+    RELEASE_ROLLED_BACK = "ReleaseRolledBack"
     FIELDS_CHANGED = "FieldsChanged"
     CONTENT_CHANGED = "ContentChanged"
     CONTENT_DATED = "ContentDated"

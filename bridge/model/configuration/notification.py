@@ -14,6 +14,7 @@ class Topic(StrEnum):
     HELD = "held"
     LEASE_DANGER = "lease_danger"
     OVERDUE = "overdue"
+    STALE_DEPLOY = "stale_deploy"
     RECOVERED = "recovered"
     ROTATED = "rotated"
 

@@ -30,6 +30,8 @@ class Event(StrEnum):
     ROLLING_BACK = "rolling_back"
     UPDATER_WOKEN = "updater_woken"
     MOVED_BY_OTHERS = "moved_by_others"
+    STALE_DEPLOY = "stale_deploy"
+    RELEASE_ROLLED_BACK = "release_rolled_back"
     CONVERGED = "converged"
     GOOD = "good"
     SET_ASIDE = "set_aside"
@@ -177,6 +179,14 @@ EVENTS: Mapping[Event, About] = {
         "warning",
         "a version is set aside: `service`, or every service, no longer uses it",
         _VERSION,
+    ),
+    Event.STALE_DEPLOY: About(
+        "warning",
+        "a deploy gave a service the retired version in the message; `version` is the newest",
+        _ROLL,
+    ),
+    Event.RELEASE_ROLLED_BACK: About(
+        "warning", "Swarm rolled back a deploy that named a retired version", _ROLL
     ),
     Event.BLOCKED: About(
         "info", "no task of a roll could start; the version is not the cause", _VERSION

@@ -20,6 +20,7 @@ from bridge.model.stored.leased import Leased
 from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
 from bridge.model.stored.requests import OperatorRequest, Request
 from bridge.model.stored.since import Since
+from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.text.times import instant, moment
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
@@ -31,6 +32,7 @@ from bridge.model.versions.labels import (
     BLOCKED,
     CONTENT,
     DELETION,
+    DEPLOY,
     END_ASKED,
     FAILED,
     FILE,
@@ -78,6 +80,7 @@ class SecretVersion:
             recreated.
         adopted: When it was taken over from whoever made it by hand, RFC 3339; else empty.
         blocks: Marks of blocked rolls, by service id.
+        deploys: The latest deploy that named a retired version, by service id.
         about: Ids of all services that its labels are about, damaged labels too.
         asked: The command of an operator that services go to it for, or leave it for; None where
             there is none, and once they have.
@@ -119,6 +122,7 @@ class SecretVersion:
     remade: int = 0
     adopted: str = ""
     blocks: Mapping[str, Blocked] = field(default_factory=dict)
+    deploys: Mapping[str, StaleDeploy] = field(default_factory=dict)
     about: frozenset[str] = frozenset()
     asked: OperatorRequest | None = None
     requested: Request | None = None
@@ -284,6 +288,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return moment(record.done) if record and record.done else None
 
+    def sent_at(self, service_id: str) -> float | None:
+        """Return when the bridge last updated a service to it; None if it did not."""
+        record = self.records.get(service_id)
+        return moment(record.at) if record and not record.skipped else None
+
     def untried(self, service_id: str) -> RollRecord | None:
         """Return the record of a service's roll that ended without a task to prove the version.
 
@@ -423,6 +432,10 @@ def _deletion(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
+def _deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
+    return read_by_name(labels, DEPLOY, StaleDeploy.read) or _NONE
+
+
 def _read(secret: DockerSecret) -> SecretVersion | None:
     labels = secret.labels
     origin = origin_of(labels)
@@ -453,6 +466,7 @@ def _read(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_by_name(marks, BLOCKED, Blocked.read) or _NONE,
+        deploys=_deploys(marks),
         about=about,
         asked=OperatorRequest.read(labels[ASKED]) if ASKED in labels else None,
         requested=Request.read(labels[REQUESTED]) if REQUESTED in labels else None,

@@ -274,6 +274,7 @@ class Task:
             reported, or what is wanted of it. 0 where unknown.
         container: Id of its container; empty before there is one.
         slot: Number of the replica that it is, from 1; 0 for a task of a global service.
+        created: When the swarm's leader made it, by the leader's clock; 0 where unknown.
     """
 
     id: str
@@ -288,6 +289,7 @@ class Task:
     written: float = 0.0
     container: str = ""
     slot: int = 0
+    created: float = 0.0
 
     @property
     def place(self) -> tuple[int, str]:

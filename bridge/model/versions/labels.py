@@ -48,6 +48,7 @@ REQUESTED = f"{PREFIX}requested"
 FAILED = f"{PREFIX}failed"
 ROLL = f"{PREFIX}roll."
 BLOCKED = f"{PREFIX}blocked."
+DEPLOY = f"{PREFIX}deploy."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
 LEASE = f"{PREFIX}lease"
@@ -161,7 +162,8 @@ def origin_of(labels: Mapping[str, str]) -> Origin | None:
 def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     """Return the names of the labels about single services, by the service's id.
 
-    These are set-aside marks, marks of blocked rolls and roll records, damaged ones too.
+    These are set-aside marks, marks of blocked rolls, roll records and stale deploys, damaged ones
+    too.
     """
     found: dict[str, frozenset[str]] = {}
     for label in labels:
@@ -172,4 +174,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return found
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, DEPLOY)

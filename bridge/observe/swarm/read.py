@@ -446,4 +446,5 @@ def _task(raw: Json, down: Collection[str], known: Collection[str] | None) -> Ta
         written=_seconds(raw.get("UpdatedAt")),
         container=_text((status.get("ContainerStatus") or {}).get("ContainerID") or ""),
         slot=int(raw.get("Slot") or 0),
+        created=_seconds(raw.get("CreatedAt")),
     )

@@ -30,7 +30,14 @@ from bridge.model.versions.source import ONE_LIFE, Identity
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
 _WARNINGS = frozenset(
-    (Event.ROLLING_BACK, Event.UPDATER_WOKEN, Event.SET_ASIDE, Event.WISH_REFUSED)
+    (
+        Event.ROLLING_BACK,
+        Event.UPDATER_WOKEN,
+        Event.SET_ASIDE,
+        Event.WISH_REFUSED,
+        Event.STALE_DEPLOY,
+        Event.RELEASE_ROLLED_BACK,
+    )
 )
 
 _TENDED = {

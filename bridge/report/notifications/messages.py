@@ -19,6 +19,7 @@ _TITLES = {
     Topic.HELD: "Held",
     Topic.LEASE_DANGER: "Lease in danger",
     Topic.OVERDUE: "Overdue for rotation",
+    Topic.STALE_DEPLOY: "Stale deploy",
     Topic.RECOVERED: "Recovered",
     Topic.ROTATED: "Rotated",
 }

@@ -154,6 +154,7 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
             found.update(_of_leases(condition.name, report.world, instance, report.at))
     for trouble, words in _of_holds(report.plan, found):
         found.setdefault(trouble, words)
+    found.update(_of_stale_deploys(report.plan))  # last, so that a warning hides no hold
     return found
 
 
@@ -164,6 +165,14 @@ def _of_holds(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, s
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
     forced = (notice for notice in plan.notices if notice.reason == Reason.FORCED_BY_EXPIRY)
     return tuple((_held(hold, many=many), hold.message) for hold in (*holds, *forced))
+
+
+def _of_stale_deploys(plan: Plan) -> Iterator[tuple[Problem, str]]:
+    """Yield one problem for a service, however often a tool repeats the deploy."""
+    for notice in plan.notices:
+        if notice.reason == Reason.STALE_DEPLOY:
+            place = Place(Topic.STALE_DEPLOY, notice.secret, notice.service)
+            yield Problem(place, notice.reason), notice.message
 
 
 def _of_age(condition: Condition) -> Iterator[tuple[Problem, str]]:
@@ -190,6 +199,8 @@ def _is_told_as_failed(hold: Hold, failing: Collection[tuple[str, str]]) -> bool
 
 def _held(hold: Hold, *, many: bool) -> Problem:
     event = Topic.LEASE_DANGER if hold.reason in _OF_LEASES else Topic.HELD
+    if hold.reason == Reason.RELEASE_ROLLED_BACK:
+        event = Topic.FAILED  # its team believes that the release is live
     cause = Reason.MANY_MISSING if many and hold.reason in _GONE else hold.reason
     return Problem(Place(event, hold.secret, hold.service), cause)
 

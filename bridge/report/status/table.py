@@ -296,7 +296,8 @@ def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str
     for (text, reason, state), alike in found.items():
         between = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], between)}: {text} ({reason})"
-        if state in (State.HELD, State.DEGRADED) and text != NOT_ASKED.message:
+        needs_somebody = state in (State.HELD, State.DEGRADED) or reason == Reason.STALE_DEPLOY
+        if needs_somebody and text != NOT_ASKED.message:
             yield from _to_do(reason, alike)
 
 

@@ -68,7 +68,7 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
     """Return the status of an instance after a cycle."""
     secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
     causes, hand_made = _causes(plan), hand_made_in_use(secrets.values(), world.swarm)
-    holds = grouped((hold.secret, hold) for hold in plan.holds if not hold.waits)
+    holds = _holds_of_rotations(plan)
     documents: dict[str, SecretStatus | None] = {}
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, str]] = defaultdict(dict)
@@ -101,6 +101,11 @@ def project(configured: Desired, world: World, plan: Plan) -> Projection:
         {INDEX: Index(dict(paths), trees, unresolved), **documents},
         {source: _annotation(by_name) for source, by_name in summaries.items()},
     )
+
+
+def _holds_of_rotations(plan: Plan) -> dict[str, tuple[Hold, ...]]:
+    lasting = (h for h in plan.holds if not h.waits and h.reason != Reason.RELEASE_ROLLED_BACK)
+    return grouped((hold.secret, hold) for hold in lasting)
 
 
 def _causes(plan: Plan) -> dict[str, Reason]:
@@ -252,7 +257,9 @@ class _Secret:
         return message
 
     def _trouble(self) -> Reason | None:
-        if self.condition.state in (State.HELD, State.DEGRADED):
+        # A lost release needs somebody, but holds up no rotation.
+        is_lost_release = self.condition.reason == Reason.RELEASE_ROLLED_BACK
+        if self.condition.state in (State.HELD, State.DEGRADED) and not is_lost_release:
             return self.condition.reason
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None

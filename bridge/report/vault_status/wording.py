@@ -22,6 +22,7 @@ _FORMER = {
     "unused": "; the former value is unused",
 }
 _SHOWN = 5
+_WARNINGS = (Reason.OVERDUE, Reason.STALE_DEPLOY)
 _NAMED_BY_OBSTACLES = (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
 _NEEDS_A_VERSION = (
     Reason.PATH_MISSING,
@@ -66,6 +67,9 @@ def summary(status: SecretStatus, failed: str, reason: Reason, in_use: Sequence[
     if status.rollout == "held":
         why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
         return f"{current} is held{why}; {used}"
+    if status.reason == Reason.RELEASE_ROLLED_BACK:
+        former = _FORMER[status.former] if status.complete else ""
+        return f"{used}{former}; Swarm rolled back a release that named a retired version"
     if status.complete is None or status.state != State.SYNCED:
         return f"{current} is being rolled out"
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
@@ -113,7 +117,7 @@ def to_do(condition: Condition, secret: DesiredSecret | None, good: int | None) 
         good: The version of the path that ``vault kv rollback`` can restore, if any.
     """
     reason = condition.reason
-    if condition.state in (State.SYNCED, State.ROLLING) and reason != Reason.OVERDUE:
+    if condition.state in (State.SYNCED, State.ROLLING) and reason not in _WARNINGS:
         return ""
     if secret and secret.kind == "kv" and (advice := _for_kv(condition, secret.source, good)):
         return advice

@@ -1,0 +1,133 @@
+"""Finds in a service's spec and tasks that somebody gave it a retired version."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.rollout import ROLLED_BACK
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.text.times import moment
+from bridge.model.versions.documents import Deletion
+from bridge.model.versions.names import names_by_hand
+
+HandMade = Mapping[str, tuple[str, ...]]
+"""Ids of hand-made Docker secrets, by each name of which they may be a version."""
+
+_CUT_OFF = 1.0
+"""Seconds by which a time in a label may be too early: it has no fraction."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class RetiredUse:
+    """The use of a retired version that an update by somebody else began.
+
+    Attributes:
+        name: Name of the Docker secret.
+        started: When that update began, or else its latest task, by the engine's clock.
+        in_spec: Whether the spec still has it.
+        rolled_back: Whether Swarm rolled that update back, and none has followed.
+    """
+
+    name: str
+    started: float
+    in_spec: bool = False
+    rolled_back: bool = False
+
+
+def is_rolled_back_by_swarm(service: Service) -> bool:
+    """Return whether Swarm rolled the latest update back; an operator leaves a previous spec."""
+    return service.update in ROLLED_BACK and service.previous is None
+
+
+def last_rollout(service: Service, target: Target) -> tuple[SecretVersion | None, float]:
+    """Return the version that the bridge last moved a service to, and when; None and 0 if none."""
+    latest, started = None, 0.0
+    for version in target.own:
+        sent_at = version.sent_at(service.id)
+        if sent_at is not None and sent_at > started:
+            latest, started = version, sent_at
+    return latest, started
+
+
+def hand_made_by_name(swarm: SwarmView) -> HandMade:
+    """Return the hand-made Docker secrets; an adopted one with an alias's name is left out."""
+    return grouped(
+        (name, secret.id)
+        for secret in swarm.secrets
+        if not (swarm.is_a_bridges(secret.id) or secret.id in swarm.alias_by_id)
+        for name in names_by_hand(secret.name)
+    )
+
+
+def retired_use(
+    service: Service, target: Target, swarm: SwarmView, hand_made: HandMade
+) -> RetiredUse | None:
+    """Return the latest use of a retired version since the bridge last updated a service."""
+    uses = []
+    for secret_id, since in _retired(service, target, hand_made).items():
+        if use := _use_of(secret_id, since, service, target, swarm):
+            uses.append(use)
+    return max(uses, key=lambda use: (use.started, use.name), default=None)
+
+
+def _retired(service: Service, target: Target, hand_made: HandMade) -> dict[str, float]:
+    """Return since when each Docker secret is retired for a service, by id; others are left out."""
+    given, _ = last_rollout(service, target)
+    retired = {}
+    for version in target.own:
+        since = _retired_since(version, target)
+        if since is not None and version is not given:
+            retired[version.id] = since
+    if not hand_made or given is None or not given.good or given.quarantined:
+        return retired  # a hand-made secret may still be the rollback target
+    for name in target.secret.known_as:
+        retired |= dict.fromkeys(hand_made.get(name, ()), moment(given.good))
+    return retired
+
+
+def _retired_since(version: SecretVersion, target: Target) -> float | None:
+    if version.declared_unused:
+        return moment(version.retired or version.unused)
+    has_ended = version.leased is not None and version.leased.over
+    if not has_ended and target.deletion_of(version) != Deletion.DESTROYED:
+        return None
+    # Until a newer version is good, services may just not have left this one yet (I9).
+    good = [moment(v.good) for v in target.mirrors if v.good and version.order < v.order]
+    if not good:
+        return None
+    if version.leased and has_ended:
+        return max(min(good), moment(version.leased.retiring or version.leased.ended))
+    return min(good)
+
+
+def _use_of(
+    secret_id: str, since: float, service: Service, target: Target, swarm: SwarmView
+) -> RetiredUse | None:
+    tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if secret_id in t.secret_ids]
+    if not tasks and secret_id not in service.secret_ids:
+        return None
+    _, rolled_at = last_rollout(service, target)
+    since = max(since, rolled_at + _CUT_OFF)
+    name = swarm.secret_by_id[secret_id].name
+    # A hand-made secret beside a version is another file, which no rotation has replaced.
+    others = {version.id for version in target.own} - {secret_id}
+    if secret_id in service.secret_ids:
+        return None if others & service.secret_ids else _use_in_spec(name, since, service)
+    created = max((task.created for task in tasks if not others & task.secret_ids), default=0.0)
+    if created <= since:
+        return None
+    # The engine keeps the start time of an update when it rolls that back.
+    if is_rolled_back_by_swarm(service) and created >= service.update_started > since:
+        return RetiredUse(name=name, started=service.update_started, rolled_back=True)
+    return RetiredUse(name=name, started=created)
+
+
+def _use_in_spec(name: str, since: float, service: Service) -> RetiredUse | None:
+    if service.update in ROLLED_BACK:
+        return None  # a rollback that leads to it is no deploy, whether Swarm's or an operator's
+    started = service.update_started or service.written
+    return RetiredUse(name=name, started=started, in_spec=True) if started > since else None

@@ -1,0 +1,49 @@
+"""The label that records the latest deploy which gave a service a retired version."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StaleDeploy:
+    """A deploy that named a retired version for one service.
+
+    The newest version has the label, since the retired one may be pruned at once.
+
+    Attributes:
+        named: Name of the retired Docker secret.
+        started: When the deploy began, by the engine's clock. It identifies the update.
+        at: When the bridge noticed it, RFC 3339.
+        rolled_back: Whether Swarm rolled this update back.
+        repeats: Whether it came right after one that Swarm rolled back.
+        aliased: Whether the secret had an alias then.
+    """
+
+    named: str
+    started: float
+    at: str
+    rolled_back: bool = False
+    repeats: bool = False
+    aliased: bool = False
+
+    def write(self) -> str:
+        """Return the label's value."""
+        return json.dumps({key: value for key, value in asdict(self).items() if value is not False})
+
+    @classmethod
+    def read(cls, text: str) -> StaleDeploy | None:
+        """Return the record in a label's value; None where it is damaged."""
+        try:
+            raw = json.loads(text)
+            return cls(
+                named=str(raw["named"]),
+                started=float(raw["started"]),
+                at=str(raw["at"]),
+                rolled_back=bool(raw.get("rolled_back")),
+                repeats=bool(raw.get("repeats")),
+                aliased=bool(raw.get("aliased")),
+            )
+        except (ValueError, KeyError, TypeError, AttributeError):
+            return None
