@@ -17,4 +17,4 @@ services:
 
 secrets:
   db_password:
-    external: true   # its name comes from `vault-bridge render`, given as a second -c
+    external: true   # the alias; without one, `vault-bridge render` supplies the name in a second -c

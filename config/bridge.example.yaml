@@ -74,6 +74,7 @@ retain:
 # defaults:                 # for all secrets; their own keys override these
 #   service: {uid: "1000", gid: "1000", mode: "0400"}
 #   lease: {grace: 1m}
+#   alias: false            # true: all secrets and trees have one
 # max_age: 90d              # content in use that is older is shown as overdue for rotation; absent: never
 # http:                     # absent: off. How the bridge is, for monitoring: docs/how-to/monitor.md
 #   listen: ":9180"         # this machine, or this container, alone; "0.0.0.0:9180" for all of its networks
@@ -104,6 +105,7 @@ retain:
 #     include: ["*/db"]     # absent: all
 #     exclude: ["old/*"]
 #     mirror: used          # what a service asks for or refers to; or always
+#     alias: false          # true: each has a fixed name for stack files; a first deploy needs `mirror: always`
 #     max_secrets: 500      # where there are more, nothing new is mirrored
 
 secrets:
@@ -115,6 +117,7 @@ secrets:
       # shop_cron:          # one secret under several targets; Docker gives all of them the mode of the last one
       #   - {target: db_password, mode: "0400"}
       #   - {target: certs/password.txt, mode: "0400"}
+    # alias: true           # db_password holds the newest good version, for stack files; or another name
     # max_age: 30d          # for this secret alone; or `never`
 
   shop_config:

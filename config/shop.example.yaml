@@ -13,6 +13,7 @@ rollout:
 
 defaults:
   service: {mode: "0400"}   # of all files below, unless one has its own
+  alias: true               # stack files name db_password, not db_password_v7: docs/how-to/deploy-a-stack.md
 
 secrets:
   # Somebody writes the value: `vault kv put secret/shop/db password=...`

@@ -71,6 +71,7 @@ def test_the_tutorial(quick: Scene) -> None:
         "Plan: 1 to create, 2 to roll.",
         "correct-horse\n1000:1000 400",
         "battery-staple",
+        "db_password holds v2",
         "no field 'password' (FieldMissing)",
     ):
         assert expected in said
@@ -91,7 +92,8 @@ def test_from_hand_rotation_to_the_bridge(scene: Scene) -> None:
     assert read(scene, "shop_worker") == ["third-password"]
     stat = scene.engine.run("shop_api", "stat", "-c", "%u %g %a", "/run/secrets/db_password")
     assert stat == ["1000 1000 400\n"] * 2
-    assert scene.engine.secret_names("db_password") == {f"db_password_v{n}" for n in (1, 2, 3)}
+    versions = {f"db_password_v{n}" for n in (1, 2, 3)}
+    assert scene.engine.secret_names("db_password") == {"db_password", *versions}
 
 
 @pytest.mark.acceptance

@@ -18,6 +18,7 @@ from tests.support.database import Database
 from tests.support.images import docker, import_bridge, import_haproxy
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm
+from tests.support.processes import eventually
 from tests.support.relay import Relay
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
@@ -54,9 +55,8 @@ class Site:
         self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
 
     def set_up(self, options=""):
-        example, deploy, rotate = blocks(sections("README.md")["Deploy"])
-        offline = "--quiet --no-resolve-image busybox:local"
-        self.sh(instead(example, {"make image\n": "", "busybox": offline}))
+        example, deploy, shop, rotate = blocks(sections("README.md")["Deploy"])
+        self.sh(instead(example, {"make image\n": ""}))
         self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
         init, _, deploy = deploy.strip().rpartition("\n")
         said = self.sh(instead(init, {" init ": f" init --ca /etc/vault-bridge/ca.pem {options} "}))
@@ -66,9 +66,18 @@ class Site:
         self.hurry()
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")
         self.sh(deploy)
-        assert self.sh(rotate).endswith("second")
+        offline = {"stack deploy": "stack deploy --resolve-image never"}
+        local = {"busybox": "busybox:local", "{replicas": "{endpoint_mode: dnsrr, replicas"}
+        self.sh(instead(shop, offline | local))
+        assert self.sh(instead(rotate, offline)).endswith("second")
+        eventually(self.runs_on_the_alias)
+        assert self.swarm.read("shop_api", "db_password") == ["second"] * 2
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
         assert status["credential"] == {"ends": None}
+
+    def runs_on_the_alias(self):
+        specs = [task["Spec"]["ContainerSpec"] for task in self.swarm.tasks("shop_api")]
+        return [spec["Secrets"][0]["SecretName"] for spec in specs] == ["db_password"] * 2
 
     def hurry(self):
         """Shorten the stack's waits, but not the time that a bridge has for its start."""
