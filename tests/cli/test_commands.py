@@ -114,6 +114,7 @@ def test_status_in_words_and_as_json(lab: Lab) -> None:
         "versions": [1],
         "unused": [],
         "leases": [],
+        "aliases": [],
         "overdue": False,
         "overdue_at": None,
         "services": [
