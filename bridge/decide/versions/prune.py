@@ -67,6 +67,8 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
+    # Without its Docker secret, nothing would rotate the static role of a former generation.
+    kept |= {m.id for m in target.mirrors if m.leased and not m.leased.ended}
     wake: list[float] = []
     for mirror in reversed(unneeded):
         if mirror.id in kept:
