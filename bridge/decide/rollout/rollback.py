@@ -63,6 +63,9 @@ def _baseline(case: _Case) -> References | None:
     record = case.current.open_record(case.service_id)
     if record is None or record.back or record.before_ids & case.target.ended:
         return None
+    withheld = (version for version in case.target.mirrors if version.id in case.target.ended)
+    if not record.before and any(version.has_baked(case.service_id) for version in withheld):
+        return None  # it has run with the file since, and a rollback must not take that away (I3)
     had = (version for version in case.target.mirrors if version.id in record.before_ids)
     rejected = any(v.rolled_back or case.marked_by(v) not in (None, By.SERVICE) for v in had)
     return None if rejected else tuple(_existing(ref, case.swarm) for ref in record.before)
