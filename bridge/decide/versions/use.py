@@ -74,9 +74,20 @@ def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Ite
 
 def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether a slot fails again and again on a version, even if its task is up just now."""
-    failures = recent_failures(version, swarm, now)
-    slots = grouped(((task.service_id, task.place), task.seen) for task in failures)
-    return any(len(times) > 1 and now - max(times) < RECOVERED for times in slots.values())
+    for service in swarm.services_by_secret.get(version.id, ()):
+        tasks = swarm.tasks_by_service.get(service.id, ())
+        failed = (
+            (task.place, task) for task in tasks if task.failed and version.id in task.secret_ids
+        )
+        for slot in grouped(failed).values():
+            recent = [task for task in slot if now - task.seen < LATELY]
+            if not recent[1:] or now - max(task.seen for task in recent) >= RECOVERED:
+                continue
+            # Another secret excuses a slot only if it excuses each failure, and has been replaced.
+            on_present_spec = any(task.secret_ids == service.secret_ids for task in recent)
+            if on_present_spec or any(_speaks_against(version, task, swarm) for task in recent):
+                return True
+    return False
 
 
 def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
