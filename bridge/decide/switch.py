@@ -10,6 +10,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.aliases import Aliases, why_lacking
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias
 from bridge.model.cycle.conditions import Hold
@@ -37,7 +38,30 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
             rollouts = {each.service.id: each for each in services.users[target.secret.name]}
             switch = _Switch(target, aliases, aliases.due, rollouts, context)
             decisions.append(switch.decide(updated))
+        elif hold := _awaits_proof(target, aliases, services, context):
+            decisions.append(Decision(holds=(hold,)))
     return total(decisions)
+
+
+def _awaits_proof(
+    target: Target, aliases: Aliases, services: Services, context: Context
+) -> Hold | None:
+    """Return the hold of an alias that waits only for the newest version to become good."""
+    name = target.secret.name
+    if aliases.held is None or not target.mirrors or target.hold or target.create:
+        return None
+    newest = target.mirrors[0]
+    conditions = [each.conditions[name] for each in services.users[name] if name in each.conditions]
+    all_have_it = all(condition.state == State.SYNCED for condition in conditions)
+    if newest == aliases.held or newest.good or newest.quarantined or not all_have_it:
+        return None
+    names = ", ".join(alias for _, alias in target.secret.aliases)
+    message = f"the alias {names} does not have v{newest.identity.version} yet"
+    if untried := untried_by(newest, target.secret, context.swarm):
+        message += f": no task of {', '.join(untried)} has tried it"
+        return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
+    message += ": that follows once it is good"
+    return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
 
 
 class _Switch:
