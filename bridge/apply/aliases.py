@@ -125,6 +125,11 @@ class Switcher:
         """Change a label, which restarts no task: a rollback to a removed secret fails (I1)."""
         with suppress(NotFound):
             raw = self._swarm.service(service_id)
+            template = (raw.get("PreviousSpec") or {}).get("TaskTemplate") or {}
+            references = (template.get("ContainerSpec") or {}).get("Secrets") or ()
+            named = {reference["SecretID"] for reference in references}
+            if named.isdisjoint(alias.id for alias in action.removes):
+                return  # the switch of another secret has just replaced it
             labels = {**(raw["Spec"].get("Labels") or {}), WOKEN: f"alias {action.removes[0].id}"}
             spec = {**raw["Spec"], "Labels": labels}
             self._swarm.update_service(service_id, raw["Version"]["Index"], spec)
