@@ -21,8 +21,7 @@ class Withdrawals(Machine):
         self._known_fates: dict[Write, Fate] = {}
         self._retired: set[Write] = set()
         self._picked: dict[Write, Fate] = {}
-        self._failed: set[str] = set()
-        self._suspects: set[tuple[str, str]] = set()
+        self._verdicts: dict[tuple[str, str], By] = {}
         self._marked_before: set[Write] = set()
 
     # --- what the bridge knows, has said, and was told -------------------------------------------
@@ -69,17 +68,16 @@ class Withdrawals(Machine):
             general = labels.get(aside_label())
             is_rolled_back = general and Quarantine.read(general).by == By.OPERATOR
             if path in retried or (path in resumed and is_rolled_back):
-                self._failed -= files
-                self._suspects = {pair for pair in self._suspects if pair[1] not in files}
+                self._verdicts = {k: by for k, by in self._verdicts.items() if k[1] not in files}
                 continue
             for service_id in self.ledger.specs:
-                pairs = {(service_id, file_id) for file_id in files}
-                self._suspects -= pairs
                 mark = labels.get(aside_label(service_id))
-                if mark and Quarantine.read(mark).by == By.FAILURE:
-                    self._failed |= files
-                if mark and Quarantine.read(mark).by == By.SUSPECT:
-                    self._suspects |= pairs
+                for key in ((service_id, file_id) for file_id in files):
+                    if mark:
+                        # A failure may turn out to be the service's own fault.
+                        self._verdicts[key] = Quarantine.read(mark).by
+                    elif self._verdicts.get(key) == By.SUSPECT:
+                        del self._verdicts[key]  # it has passed its try
 
     def _is_requested(self, command: Do, path: str) -> bool:
         label = self.state_labels().get(WISH + path)
@@ -95,6 +93,11 @@ class Withdrawals(Machine):
                 fate = self.ledger.fate(write)
                 # Only `--to` may pick a destroyed version.
                 self._picked[write] = "deleted" if fate == "destroyed" and not by_name else fate
+
+    def is_retired(self, file: File) -> bool:
+        """Tell whether a value was declared unused, and no operator has returned to it."""
+        is_kept = any(file.value in later.values for later in self.ledger.later_than(file.write))
+        return file.write in self._retired and not (is_kept or file.write in self._picked)
 
     def _known_fate(self, write: Write) -> Fate:
         fate = self.ledger.fate(write)
@@ -152,5 +155,7 @@ class Withdrawals(Machine):
         """A suspect gets its try alone, but not once the service that it failed on is gone."""
         if (service_id, secret_id) in self.swarm.started:
             return  # it returns to that version; I11 judges whether it may
-        orphans = {suspect for other, suspect in self._suspects if other not in self.ledger.specs}
-        assert secret_id not in self._failed | orphans, f"{update}, which has failed"
+        for (other, file_id), by in self._verdicts.items():
+            is_orphan = by == By.SUSPECT and other not in self.ledger.specs
+            has_failed = file_id == secret_id and (by == By.FAILURE or is_orphan)
+            assert not has_failed, f"{update}, which has failed"
