@@ -5,6 +5,7 @@ on it. Hypothesis cannot offer that: it draws constants from all imported module
 
 ``BRIDGE_MODEL_SEED=N`` begins the long form at another seed. ``BRIDGE_MODEL_SHRINK=1`` removes the
 steps that a failure does not need before it is printed.
+``BRIDGE_MODEL_SHARE=0.5`` plays half of the long form's examples.
 """
 
 from __future__ import annotations
@@ -112,5 +113,6 @@ def run(model: type, seed: int, *, steps: int) -> None:
 def run_batch(model: type, batch: int, *, examples: int, steps: int) -> None:
     """Play one batch's share of so many seeds."""
     first = int(os.environ.get("BRIDGE_MODEL_SEED", "100"))
-    for seed in range(first + batch, first + examples, _BATCHES):
+    share = float(os.environ.get("BRIDGE_MODEL_SHARE", "1"))
+    for seed in range(first + batch, first + round(examples * share), _BATCHES):
         run(model, seed, steps=steps)
