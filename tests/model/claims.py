@@ -134,7 +134,7 @@ class Claims(Machine):
     def all_have_the_current_values(self, path: str) -> None:
         """``Synced``. A node that is down reports nothing, so its tasks do not count."""
         current = self.ledger.writes_to(path)[-1]
-        used = {value for value in self.ledger.in_use(self.nodes_down()) if value.secret == path}
+        used = {value for value in self.ledger.in_use(self.silent_nodes()) if value.secret == path}
         assert used <= current.values, f"{path} is Synced, and {used - current.values} is in use"
 
     def success_is_true(self, wanted: Write, *, until_unused: bool) -> None:
@@ -142,8 +142,10 @@ class Claims(Machine):
         until = "unused" if until_unused else "running"
         claim = f"`wait --until {until}` is done with v{wanted.number} of {wanted.path}"
         former = self.ledger.former_values(wanted)
-        used = former & self.ledger.in_use(() if until_unused else self.nodes_down())
+        used = former & self.ledger.in_use(() if until_unused else self.silent_nodes())
         assert not used, f"{claim}, and {used} is in use"
+        aliased = former & {file.value for file in self.ledger.aliases()}
+        assert not (until_unused and aliased), f"{claim}, and an alias has {aliased}"
         changed = {value.field for value in former}
         new = {value for value in wanted.values & self.ledger.in_specs() if value.field in changed}
         untried = new - self.ledger.tried()
@@ -187,6 +189,9 @@ class Claims(Machine):
         kept = frozenset[Value]().union(*(other.values for other in later))
         for value in (write.values - kept) & self.ledger.in_use():
             yield f"{value} is in use"
+        for file in self.ledger.aliases():
+            if file.value in write.values - kept:
+                yield f"the alias {file.name} has {file.value}"
         successors = self.ledger.mirrored().intersection(later)
         newest = max(successors, key=lambda each: each.created, default=write)
         for value in (newest.values - write.values) & self._crashed_on():

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
-from bridge.model.versions.labels import FILE, PREFIX, UNUSED
+from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, FILE, PREFIX, UNUSED
 from tests.model.promises import held_by, ids
 from tests.support.fakes import Clock, FakeSwarm, FakeVault, Json
 from tests.support.fakes.cluster import EXIT, ended
@@ -47,6 +47,7 @@ class File:
     name: str
     write: Write
     value: Value
+    is_alias: bool = False
 
 
 class Ledger:
@@ -129,8 +130,10 @@ class Ledger:
         self.labels = {raw["ID"]: raw["Spec"]["Labels"] for raw in secrets}
         self.present = set(self.labels)
         self.marked_unused = set()
-        for raw in secrets:
-            if raw["ID"] not in self.files:
+        for raw in sorted(secrets, key=lambda raw: ALIAS_OF in raw["Spec"]["Labels"]):
+            if ALIAS_OF in raw["Spec"]["Labels"]:
+                self.files[raw["ID"]] = self._alias(raw)
+            elif raw["ID"] not in self.files:
                 self.files[raw["ID"]] = self._new_file(raw)
             if UNUSED in raw["Spec"]["Labels"]:
                 self.marked_unused.add(self.files[raw["ID"]].write)
@@ -139,10 +142,19 @@ class Ledger:
         labels = raw["Spec"]["Labels"]
         path, number = labels[f"{PREFIX}secret"], int(labels[f"{PREFIX}version"])
         write = next(each for each in reversed(self.writes_to(path)) if each.number == number)
+        return self._file(raw, write, labels.get(FILE, "password"))
+
+    def _alias(self, raw: Json) -> File:
+        """An alias passes to a version with the same bytes by a change of its label."""
+        labels = raw["Spec"]["Labels"]
+        write = self.files[labels[ALIAS_OF]].write
+        return replace(self._file(raw, write, labels.get(ALIAS_FILE, "password")), is_alias=True)
+
+    def _file(self, raw: Json, write: Write, field: str) -> File:
         text = self._swarm.value(raw["ID"])
         if text.startswith("{"):
             text = json.loads(text)["password"]
-        value = Value(path, labels.get(FILE, "password"), text)
+        value = Value(write.path, field, text)
         assert value in write.values, raw
         return File(raw["Spec"]["Name"], write, value)
 
@@ -193,6 +205,10 @@ class Ledger:
     def present_files(self) -> list[File]:
         """Return the Docker secrets that are in the swarm now."""
         return [self.files[secret_id] for secret_id in sorted(self.present)]
+
+    def aliases(self) -> list[File]:
+        """Return the aliases that are in the swarm now."""
+        return [file for file in self.present_files() if file.is_alias]
 
     def mirrored(self) -> set[Write]:
         """Return the versions of which the swarm has a file."""

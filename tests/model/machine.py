@@ -206,7 +206,7 @@ class Machine(Promises):
     def withdrawn_while_held(self, path: str, hold: str, destroy: bool, undelete: bool) -> None:
         """I15: a version is mirrored and waits; it is withdrawn, and then the wait ends."""
         configured = self.desired
-        self._begin_hold(path, hold)
+        self.begin_hold(path, hold)
         self.rotate(path, "good")
         self.time_passes(3)
         (self.destroyed if destroy else self.deleted)(path, 0)
@@ -217,7 +217,8 @@ class Machine(Promises):
             self.time_passes(8)
         self.desired = configured
 
-    def _begin_hold(self, path: str, hold: str) -> None:
+    def begin_hold(self, path: str, hold: str) -> None:
+        """Let the next version of a path wait."""
         rollout = self.desired.rollout
         if hold == "pause":
             self.pause(path)

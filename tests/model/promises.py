@@ -6,6 +6,7 @@ They are judged from what the engine stores and from the writes that it gets, ne
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from bridge.model.reasons import State
@@ -37,11 +38,13 @@ class Promises(Bench):
     def __init__(self) -> None:
         super().__init__()
         self.in_flight: dict[str, Update] = {}
+        self._down_at_tick: set[str] = set()
         self.swarm.seen_update = self.verdicts.kept(self._judge_update)
         self.swarm.seen_removal = self.verdicts.kept(self.a_version_is_removed)
 
     def tick(self) -> None:
         super().tick()
+        self._down_at_tick = self.nodes_down()
         self._follow_updates()
 
     def a_version_is_removed(self, secret_id: str) -> None:
@@ -66,7 +69,7 @@ class Promises(Bench):
                 record = json.loads(labels.get(ROLL + raw["ID"], "{}"))
                 unproven = GOOD not in labels and secret["ID"] in ids(raw["Spec"])
                 if not record.get("done") or (deferred and unproven):
-                    found |= {ref["SecretID"] for ref in record.get("before", ())}
+                    found |= self.version_ids(ref["SecretID"] for ref in record.get("before", ()))
         return found
 
     def _judge_update(self, service_id: str, before: Json, after: Json) -> None:
@@ -89,16 +92,26 @@ class Promises(Bench):
             assert self.nodes_down() or status.get("State") == "paused"
             return
         known = self.look().mirror_by_id
-        assert len({known[i].secret for i in ids(after)}) == len(ids(after)), after
+        had, gets = self.version_ids(ids(before)), self.version_ids(ids(after))
+        assert len({known[i].secret for i in gets}) == len(gets), after
         old, new = ([r["File"] for r in secrets_of(s["TaskTemplate"])] for s in (before, after))
         assert [file for file in old if file in new] == [file for file in new if file in old]
-        if self.alone:
-            self.not_too_many_are_in_flight(service_id, ids(before), ids(after))
-        self.a_service_is_moved(service_id, ids(before), ids(after))
+        is_limited = self.is_limited(service_id, before)
+        if self.alone and is_limited:
+            self.not_too_many_are_in_flight(service_id, had, gets)
+        self.a_service_is_moved(service_id, had, gets)
         history = frozenset(task["ID"] for task in self.swarm.tasks([service_id]) if ended(task))
         self.in_flight.pop(service_id, None)
-        if ids(after) - ids(before):
+        if gets - had and is_limited:
             self.in_flight[service_id] = Update(self.clock(), after["TaskTemplate"], history)
+
+    def version_ids(self, secret_ids: Iterable[str]) -> frozenset[str]:
+        """Return the ids of some Docker secrets, with that of its version for an alias."""
+        return frozenset(secret_ids)
+
+    def is_limited(self, service_id: str, before: Json) -> bool:
+        """Tell whether an update counts for ``max_in_flight``."""
+        return True
 
     def a_service_is_moved(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
@@ -158,6 +171,10 @@ class Promises(Bench):
     def nodes_down(self) -> set[str]:
         """Return the ids of the nodes that are down."""
         return {node["ID"] for node in self.swarm.nodes() if node["Status"]["State"] == "down"}
+
+    def silent_nodes(self) -> set[str]:
+        """Return the nodes that are down, or that came back and have yet to end their old tasks."""
+        return self.nodes_down() | self._down_at_tick
 
     def is_reported_synced(self, name: str) -> bool:
         """Tell what the bridge claims of a secret; a claim is checked, and excuses nothing."""

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.configuration.desired import Content, FileFields, Format, Mapping
-from bridge.model.versions.labels import PREFIX, UNUSED
+from bridge.model.versions.labels import UNUSED
 from tests.model.claims import Claims
 from tests.model.machine import CANARY, Machine
 from tests.model.promises import frame, held_by, ids
@@ -74,17 +74,16 @@ class Files(Claims, Withdrawals):
         files = ("password", "user") if reverse else ("user", "password")
         self.desired = replace(self.desired, secrets=(replace(db, content=content(*files)), key))
 
-    def label(self, secret_id, name):
-        return self.swarm.secret(secret_id)["Spec"]["Labels"][PREFIX + name]
-
     def an_update_is_sent(self, service_id, before, after):
         """I2 and I3."""
         assert frame(before) == frame(after)
-        held = {(self.label(i, "secret"), self.label(i, "version")) for i in ids(after)}
+        self.ledger.update()
+        files = [self.ledger.files[secret_id] for secret_id in ids(after)]
+        held = {(file.write.path, file.write.number) for file in files}
         assert len(held) == len(dict(held)), after
         for ref in secrets_of(after["TaskTemplate"]):
             if file := self.files.get(after["Name"], {}).get(ref["File"]["Name"]):
-                assert self.label(ref["SecretID"], "file") == file
+                assert self.ledger.files[ref["SecretID"]].value.field == file
 
     def the_bridge_has_written(self):
         """No spec or task has a replaced file of what was noted as unused in this cycle."""
@@ -120,7 +119,8 @@ class Files(Claims, Withdrawals):
             name
             for name in self.fields
             for newest in self.look().mirrors_of("default", name)[:1]
-            if self.failed & {*newest.unchanged, *(file.id for file in newest.files.values())}
+            if self.version_ids(self.failed)
+            & {*newest.unchanged, *(file.id for file in newest.files.values())}
         }
         return [(service, name) for service, name in self.left_behind() if name not in tried]
 
@@ -167,9 +167,13 @@ class Files(Claims, Withdrawals):
         left = [file.name for file in files if file.write is leaked and file.value.field != "user"]
         assert not left, f"{left} is destroyed in Vault, and stays though nothing needs it"
 
+    def is_settled(self, path):
+        """Tell whether the state of a secret is as it should be at rest."""
+        return self.is_reported_synced(path)
+
     def all_is_current(self):
         assert all(map(self.has_current_values, self.ids)), self.plan
-        assert all(map(self.is_reported_synced, ("db", "key"))), self.plan
+        assert all(map(self.is_settled, ("db", "key"))), self.plan
         for condition in self.plan.conditions:
             assert {service.version for service in condition.services} == {condition.vault_version}
 

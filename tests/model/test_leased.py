@@ -107,7 +107,7 @@ class LeasedModel(LeasedMachine):
 
     def what_is_said_is_true(self, world: World, plan: Plan) -> None:
         """I16: ``Synced``, and exit 0 of ``wait`` for the path of ``rotate_on``."""
-        used = self.in_specs_or_tasks(self.nodes_down())
+        used = self.in_specs_or_tasks(self.silent_nodes())
         generations = [mirror for mirror in self.look().mirrors if mirror.leased]
         dead = [m for m in generations if m.id in used and self.is_long_invalid(m)]
         for mirror in dead:
@@ -137,7 +137,7 @@ class LeasedModel(LeasedMachine):
         """Return the ids of what specs and unfinished tasks refer to; see ``in_use``."""
         tasks = (t for t in self.swarm.tasks() if not ended(t) and t.get("NodeID") not in absent)
         specs = (ids(raw["Spec"]) for raw in self.swarm.services())
-        return set[str]().union(*specs, *map(held_by, tasks))
+        return set(self.version_ids(set[str]().union(*specs, *map(held_by, tasks))))
 
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of what specs, open rollouts and unfinished tasks refer to.
@@ -262,11 +262,15 @@ class LeasedModel(LeasedMachine):
             if users:
                 self.it_was_renewed(self.credential(mirror))
             if self.crashes:
-                self.swarm.spoil(mirror.id, POISON)
+                self.spoil(mirror.id)
         if users and not self.needs_people(name):
             assert self.calm_for(name) <= RECOVERY, (mirror, users, self.plan)
         if self.crashes and (self.needs_people(name) or self.trouble_at.get(name) == self.clock()):
             self.troubled(*users)  # no other secret can be rolled out to them either
+
+    def spoil(self, version_id: str) -> None:
+        """Let tasks crash on a credential."""
+        self.swarm.spoil(version_id, POISON)
 
     def calm_for(self, name: str) -> float:
         """Return the seconds since an outage, or since trouble of a secret or of its services."""

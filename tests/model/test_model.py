@@ -139,17 +139,25 @@ class Model(Claims, Withdrawals):
             usable = next((other for other in own if not other.aside_for(place)), None)
             assert usable != mirror, (mirror, place)
 
+    def started(self) -> set[tuple[str, str]]:
+        """Return the ids of each service and version with which a process was started."""
+        return {
+            (service_id, version_id)
+            for service_id, secret_id in self.swarm.started
+            for version_id in self.version_ids([secret_id])
+        }
+
     def nothing_is_blamed_that_never_started(self) -> None:
         """What a service failed on was given to a process of it once."""
         for mirror in self.look().mirrors:
             for service_id, mark in mirror.asides.items():
                 if mark.by in (By.FAILURE, By.SUSPECT, By.SERVICE):
-                    started = {s for s, secret in self.swarm.started if secret == mirror.id}
+                    started = {s for s, secret in self.started() if secret == mirror.id}
                     assert started & ({service_id} if service_id else started), (mirror, mark)
 
     def nothing_is_good_that_no_task_has_run(self) -> None:
         """Services that are scaled to 0 prove nothing."""
-        started = {secret for _, secret in self.swarm.started}
+        started = {secret for _, secret in self.started()}
         assert all(m.id in started for m in self.look().mirrors if m.good)
 
     # --- how it ends -----------------------------------------------------------------------------
@@ -171,7 +179,7 @@ class Model(Claims, Withdrawals):
         assert CANARY not in self.said.getvalue() + repr(kept) + repr(self.plan)  # I6
         self.nothing_is_kept_of_services_that_are_gone()
         for mirror in view.mirrors:
-            has_run = any(secret == mirror.id for _, secret in self.swarm.started)
+            has_run = any(secret == mirror.id for _, secret in self.started())
             assert bool(mirror.good) == has_run or mirror != _newest(view, mirror.secret), mirror
         way_back = frozenset[str]().union(*(s.previous or () for s in view.services))
         # A service without tasks may yet go back to what it had.
@@ -223,7 +231,8 @@ class Model(Claims, Withdrawals):
 
     def left_without_cause(self) -> list[tuple[str, str]]:
         """Return those of ``left_behind`` that no failure on the current value explains."""
-        tried = [self.swarm.value(m.id) for m in self.look().mirrors if m.id in self.failed]
+        failed = self.version_ids(self.failed)
+        tried = [self.swarm.value(m.id) for m in self.look().mirrors if m.id in failed]
         return [
             (service, name)
             for service, name in self.left_behind()

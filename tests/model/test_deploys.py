@@ -1,0 +1,287 @@
+"""The models with aliases, and an unchanged stack that is deployed beside all else that happens."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By
+from bridge.model.versions.labels import ALIAS_OF
+from tests.model.leased import LEASED
+from tests.model.runs import in_batches, run, run_batch
+from tests.model.stack import LONGEST_ROTATION, Stack
+from tests.model.test_files import Files
+from tests.model.test_leased import RECOVERY, LeasedModel
+from tests.model.test_model import Model
+from tests.support.fakes import LATE, POISON
+
+
+class KvStack(Stack):
+    """What must hold for aliases of KV secrets, by the ledger."""
+
+    def a_deploy_begins(self):
+        self.ledger.update()
+        for file in self.ledger.aliases():
+            assert not self.is_retired(file), f"{file.name} has a value that was declared unused"
+        for path in ("db", "key"):
+            values = {file.value for file in self.ledger.aliases() if file.value.secret == path}
+            writes = self.ledger.writes_to(path)
+            assert any(values <= write.values for write in writes), f"{values} are of two versions"
+
+    def the_bridge_has_written(self):
+        super().the_bridge_has_written()
+        self.no_good_value_is_blamed()
+
+    def no_good_value_is_blamed(self):
+        """A version that failed has had a task that failed, or that a node or image kept down."""
+        if self.swarm_was_impaired:
+            return
+        for version in self.look().mirrors:
+            if any(mark.by in (By.FAILURE, By.SUSPECT) for mark in version.asides.values()):
+                files = {file.id for file in version.files.values()} | version.unchanged
+                assert files & self.version_ids(self.failed), f"{version.docker_name} is blamed"
+
+    swarm_was_impaired = False
+
+    def tick(self):
+        super().tick()
+        if self.nodes_down() or self.swarm.unplaced or self.swarm.imageless:
+            self.swarm_was_impaired = True
+
+    def has_a_value_for(self, secret):
+        """Not if a version was withdrawn, has failed, or was made for another configuration."""
+        self.ledger.update()
+        own = [write for write in self.ledger.mirrored() if write.path == secret]
+        (configured,) = (each for each in self.desired.secrets if each.name == secret)
+        versions = self.look().mirrors_of("default", secret)
+        return (
+            all(self.ledger.fate(write) == "readable" for write in own)
+            and all(version.shape == configured.content.shape for version in versions)
+            and any(not (version.asides or version.declared_unused) for version in versions)
+        )
+
+    def teardown(self):
+        super().teardown()
+        if all(map(self.is_reported_synced, ("db", "key"))):
+            self.deploys_restart_nothing()
+        if self.loop:
+            self.a_rotation_ends_in_a_loop(self.loop)
+
+    def a_rotation_ends_in_a_loop(self, every):
+        """Only a service that has converged is verified, so ``verify`` needs a slow loop."""
+        self.every = 15 if self.desired.verify else every
+        failed = self.failed_deploys
+        for path in ("db", "key"):
+            self.rotate(path, "good")
+        writes = (self.ledger.writes_to(path)[-1] for path in ("db", "key"))
+        waiting = {w.path for w in writes if self.has_tasks_for_each_file(w)}
+        tasks = {s.name for s in self.look().services if s.desired_tasks}
+        waiting &= {"db"} if tasks & {"b"} else set()
+        waiting |= {"key"} if tasks & {"b", "c"} else set()
+        for _ in range(LONGEST_ROTATION):
+            self.time_passes(1)
+            waiting = {path for path in waiting if not self.wait_succeeds(path)}
+            if not waiting:
+                break
+        assert not waiting, f"the rotation of {waiting} does not end: {self.plan.holds}"
+        assert self.failed_deploys == failed
+
+
+class Deploys(KvStack, Model):
+    """Two KV secrets with one file each."""
+
+
+class FileDeploys(KvStack, Files):
+    """A KV secret with two files, mostly with ``skip``."""
+
+    def trouble_ends(self):
+        self.loop, self.every = self.every, 0
+        Model.trouble_ends(self)
+
+    def is_settled(self, path):
+        """The aliases wait while a file is only in services that are scaled to 0."""
+        if self.has_tasks_for_each_file(self.ledger.writes_to(path)[-1]):
+            return self.is_reported_synced(path)
+        reasons = {hold.reason for hold in self.plan.holds if hold.secret == path}
+        return self.is_reported_synced(path) or reasons == {Reason.ALIAS_OUTDATED}
+
+
+class LeasedDeploys(Stack, LeasedModel):
+    """Leased secrets, whose values only the process has that issued them."""
+
+    longest_gap = RECOVERY
+
+    def in_use(self, absent=()):
+        """I4: an alias is a use."""
+        aliases = (raw["ID"] for raw in self.aliases().values())
+        return super().in_use(absent) | self.version_ids(aliases)
+
+    def a_deploy_begins(self):
+        for name in LEASED:
+            for version_id in self.versions_in_aliases(name):
+                leased = self.look().mirror_by_id[version_id].leased
+                retired = leased.retiring and leased.at_once != "first"
+                assert not retired or not self.is_valid(self.look().mirror_by_id[version_id]), (
+                    f"the alias of {name} has a retired credential"
+                )
+
+    def has_ended(self, version):
+        return bool(version and version.leased) and not self.is_valid(version)
+
+    def is_unfit(self, version):
+        generation = self.former.swarm.mirror_by_id[version["ID"]]
+        has_ended = generation.leased and not self.is_valid(generation)
+        return (
+            has_ended
+            or bool(generation.leased and generation.leased.over)
+            or super().is_unfit(version)
+        )
+
+    def has_a_value_for(self, secret):
+        if secret not in LEASED:
+            return True
+        return not self.needs_people(secret) and self.calm_for(secret) > 0
+
+    def spoil(self, version_id):
+        super().spoil(version_id)
+        for raw in self.aliases().values():
+            if raw["Spec"]["Labels"][ALIAS_OF] == version_id:
+                self.swarm.spoil(raw["ID"], POISON)
+
+    def teardown(self):
+        super().teardown()
+        self.deploys_restart_nothing()
+        if self.loop and all(service.desired_tasks for service in self.look().services):
+            self.a_rotation_ends_in_a_loop(self.loop)
+
+    def a_rotation_ends_in_a_loop(self, every):
+        self.every = 15 if self.desired.verify else every
+        failed = self.failed_deploys
+        former = [self.look().mirrors_of("default", name)[0] for name in LEASED]
+        for name in LEASED:
+            self.rotate(name, "", "")
+        for _ in range(LONGEST_ROTATION):
+            self.time_passes(1)
+            if not any(map(self.is_valid, former)):
+                break
+        assert not any(map(self.is_valid, former)), f"a rotation does not end: {self.plan.holds}"
+        assert self.failed_deploys == failed
+
+
+MODELS = [Deploys, FileDeploys, LeasedDeploys]
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("model", MODELS)
+def test_a_few_random_examples(model, seed):
+    run(model, seed, steps=25)
+
+
+@in_batches
+@pytest.mark.parametrize("model", MODELS)
+def test_many_random_examples(model, batch):
+    run_batch(model, batch, examples=100, steps=40)
+
+
+# --- what few random examples may not come to ----------------------------------------------------
+
+
+def on_the_alias(model_class=Deploys, *, bake=2.0, **more):
+    """Return a model at rest whose services all name the aliases."""
+    model = model_class()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1} | more
+    model.begin(actions=("rollback",) * 3, replicas=(2, 2, 2), **settings)
+    model.desired = replace(model.desired, rollout=replace(model.desired.rollout, bake=bake))
+    model.cycles_come_to_rest()
+    model.deployed()
+    model.seconds_pass(30, rest=3)
+    return model
+
+
+def leased_on_the_alias(kind):
+    model = LeasedDeploys()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "every": None, "verified": False}
+    model.begin(("rollback",) * 2, (2, 2), default=60.0, longest=1e5, kind=kind, **settings)
+    model.seconds_pass(30, rest=3)
+    model.deployed()
+    model.seconds_pass(30, rest=3)
+    return model
+
+
+def alias_version(model, secret):
+    (version_id,) = model.versions_in_aliases(secret)
+    return model.look().mirror_by_id[version_id].identity.version
+
+
+def test_a_rotation_ends_though_deploys_come_faster_than_the_bake():
+    model = on_the_alias(bake=12.0)
+    model.a_rotation_ends_in_a_loop(every=7)
+
+
+@pytest.mark.parametrize("hold", ["pause", "approval", "window"])
+def test_a_deploy_passes_no_hold(hold):
+    model = on_the_alias()
+    model.begin_hold("db", hold)
+    model.rotate("db", "good")
+    model.deployed_in_a_loop(every=4)
+    model.time_passes(10)
+    new = model.ledger.writes_to("db")[-1].values
+    assert not new & model.ledger.tried()
+    assert alias_version(model, "db") == 1
+
+
+def test_a_deploy_gives_no_service_what_fails_on_the_canary():
+    model = on_the_alias(waves=(("b",),))
+    model.deployed_in_a_loop(every=7)
+    model.rotate("db", POISON)
+    model.time_passes(40)
+    (bad,) = model.ledger.writes_to("db")[-1].values
+    assert (model.ids["a"], bad) not in model.ledger.had
+    assert alias_version(model, "db") == 1
+
+
+def test_the_alias_follows_a_rollback():
+    model = on_the_alias(keep=2)
+    model.a_whole_rotation("db", "good")
+    model.cycles_come_to_rest()
+    assert alias_version(model, "db") == 2
+    model.wish("db", "rollback")
+    model.seconds_pass(30, rest=3)
+    assert alias_version(model, "db") == 1
+
+
+@pytest.mark.parametrize("write", range(6))
+def test_the_names_return_after_a_crash_at_each_write_of_a_switch(write):
+    model = on_the_alias(FileDeploys, skips=False)
+    model.fields["db"]["user"] = "another user"
+    model.rotate("db", "good")
+    while not model.look().mirrors_of("default", "db")[0].good or len(model.ledger.mirrored()) < 3:
+        model.time_passes(1)
+    assert alias_version(model, "db") == 1
+    model.killed(after=write + 1, done=True)
+    model.one_cycle()
+    assert len(model.aliases()) == 3
+    model.cycles_come_to_rest()
+    assert alias_version(model, "db") == 2
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static"])
+def test_a_leased_rotation_ends_in_a_loop_of_deploys(kind):
+    """The former static password ends too, though no previous spec keeps its Docker secret."""
+    leased_on_the_alias(kind).a_rotation_ends_in_a_loop(every=7)
+
+
+def test_a_rollback_takes_no_file_away_for_want_of_a_version():
+    """I3: ``b`` got its first version and the next in a row, and the first is destroyed."""
+    model = Deploys()
+    settings = {"in_flight": 3, "everybody": True, "lags": False, "keep": 1, "verified": True}
+    model.begin(("pause", "continue", "pause"), (0, 1, 3), waves=(("b",),), **settings)
+    model.time_passes(5)
+    model.all_deployed_again_after_a_rollback("db", replicas=3, same=False)
+    model.time_passes(5)
+    model.rotate("db", LATE)
+    model.destroyed("db", back=2)
+    model.time_passes(25)
+    model.teardown()
