@@ -243,6 +243,7 @@ def _tell_former_name(configuration: Configuration) -> None:
 def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict[Path, str]]:
     """Return the answers, the configuration, and its file if that has to be written."""
     from bridge.report.setup.first_config import config_text
+    from bridge.report.setup.stack import PREFIX, docker_secrets
 
     folder = Path(options.config).absolute().parent
     if given.existing:
@@ -263,7 +264,8 @@ def _begun(options: Options, given: Given) -> tuple[Answers, Configuration, dict
     answers = _completed(answers_to(given, folder), given)
     if answers.stack:
         stack = init_stack.stack_name(Path(options.config), answers, given)
-        answers = replace(answers, own_service=f"{stack}_bridge")
+        own_secrets = tuple(docker_secrets(answers, given.docker_prefix or PREFIX).values())
+        answers = replace(answers, own_service=f"{stack}_bridge", own_secrets=own_secrets)
     text = config_text(answers)
     return answers, _parsed(text), {Path(options.config): text}
 

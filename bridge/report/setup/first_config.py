@@ -83,6 +83,7 @@ class Answers:
         secret_id_ttl: Lifetime of an AppRole's secret ids; empty for the configuration's default.
         publish: Port at which the stack publishes the status page; 0 for none.
         own_service: The bridge's own service, if it runs as the stack.
+        own_secrets: Names of that service's Docker secrets.
     """
 
     address: str
@@ -105,6 +106,7 @@ class Answers:
     secret_id_ttl: str = ""
     publish: int = 0
     own_service: str | None = None
+    own_secrets: tuple[str, ...] = ()
 
     def file(self, what: str) -> str:
         """Return the path from which the bridge reads a part of its credential."""
@@ -112,7 +114,7 @@ class Answers:
 
     def has_alias(self, secret: FirstSecret) -> bool:
         """Return whether a secret is written with ``alias``."""
-        if secret.services == (self.own_service,):
+        if secret.name in self.own_secrets or secret.services == (self.own_service,):
             return False  # `deploy` keeps the bridge's own credential on the version in use
         return is_valid_alias(secret.name)
 

@@ -242,7 +242,13 @@ def test_each_secret_gets_an_alias_unless_it_is_named_like_a_version(config: Pat
 def test_the_own_credential_gets_no_alias(
     config: Path, options: tuple[str, ...], service: str
 ) -> None:
-    own = f"vault_secret_id=ops/bridge:secret_id@{service}"
+    own = f"login=ops/bridge:secret_id@{service}"
     done = _init(config, "--address", ADDRESS, "--secret", own, *options)
-    assert _aliases(config) == {"vault_secret_id": []}
+    assert _aliases(config) == {"login": []}
     assert "adopt" not in done.stdout
+
+
+def test_the_own_credential_is_known_by_its_name_in_a_stack_of_any_name(config: Path) -> None:
+    own = "own_secret_id=ops/bridge:secret_id@other_bridge"
+    _init(config, "--address", ADDRESS, "--docker-prefix", "own_", "--secret", own)
+    assert _aliases(config) == {"own_secret_id": []}
