@@ -285,3 +285,9 @@ def test_a_rollback_takes_no_file_away_for_want_of_a_version():
     model.destroyed("db", back=2)
     model.time_passes(25)
     model.teardown()
+
+
+def test_a_skipped_service_on_an_unchanged_alias_holds_no_switch():
+    """``a`` takes only the user name; deploys send ``b`` back before the password is proven."""
+    model = on_the_alias(FileDeploys, bake=6.0, skips=True, apart=True)
+    model.a_rotation_ends_in_a_loop(every=4)

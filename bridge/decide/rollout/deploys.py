@@ -21,14 +21,22 @@ def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollou
     sent_back = [each for each in on_alias if was_sent_back(each.bindings[name])]
     if not sent_back:
         return
-    if _can_switch(name, aliases, on_alias):
-        for rollout in on_alias:
+    # A skipped service may name only an alias that keeps its bytes, and need not leave that.
+    in_the_way = [each for each in on_alias if _names_outdated(each, aliases)]
+    if in_the_way and _can_switch(name, aliases, in_the_way):
+        for rollout in in_the_way:
             _send_alone(rollout, name)
         return
     waiting = [each for each in sent_back if _may_stay(each, name, aliases)]
     others = [rollout for rollout in users if rollout not in waiting]
     for rollout in waiting:
         _hold(rollout, name, others)
+
+
+def _names_outdated(rollout: ServiceRollout, aliases: Aliases) -> bool:
+    users = rollout.context.swarm.services_by_alias
+    named_by = (service for alias in aliases.outdated for service in users.get(alias.id, ()))
+    return any(service.id == rollout.service.id for service in named_by)
 
 
 def _is_ready(rollout: ServiceRollout, name: str) -> bool:
