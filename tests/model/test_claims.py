@@ -142,3 +142,15 @@ def test_a_secret_is_not_synced_when_swarm_has_rolled_it_back_with_another():
     model.a_whole_rotation("key", POISON)
     model.rolled_back_by_hand("b")
     model.teardown()
+
+
+def test_a_version_that_is_set_aside_for_another_service_excuses_no_crash():
+    model = Model()
+    model.begin(("pause",) * 3, (1, 1, 1), **SETTINGS)
+    model.cycles_come_to_rest()
+    model.a_whole_rotation("key", "good")
+    model.rolled_back_by_hand("c")
+    model.time_passes(8)
+    model.swarm.edit(model.ids["a"], lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
+    model.a_late_crash("db", after=3, seconds=20)
+    assert not [write for write in model.ledger.marked_unused if write.path == "db"]

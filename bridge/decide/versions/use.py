@@ -93,8 +93,8 @@ def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
 def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool:
     """Return whether a version may be why a task failed.
 
-    Not if the task had another version too that its service had yet to prove, that is set aside,
-    or that was pruned since.
+    Not if the task had another version too that its service had yet to prove, that is set aside
+    for it, or that was pruned since.
     """
     others = task.secret_ids - {newest.id}
     if newest.id not in task.secret_ids or not others <= swarm.secret_by_id.keys():
@@ -102,7 +102,8 @@ def _speaks_against(newest: SecretVersion, task: Task, swarm: SwarmView) -> bool
     for other in filter(None, map(swarm.mirror_by_id.get, others)):
         if task.seen <= other.created:
             continue  # the service has skipped it since: the task ran on an earlier one
-        if other.quarantined or not (other.good or other.has_baked(task.service_id)):
+        is_proven = other.good or other.has_baked(task.service_id)
+        if other.is_quarantined_for(task.service_id) or not is_proven:
             return False
     return True
 
