@@ -83,6 +83,7 @@ def wait_until_unused(lab: Lab) -> str:
     return lab.cli("wait", f"{lab.mount}/db", "--until", "unused", "--timeout", "30s", **environ)
 
 
+@pytest.mark.drift("Swarm carries it out; the bridge moves the service back")
 def test_a_repaired_deploy_is_a_warning(lab: Lab) -> None:
     rotate_once(lab)
     bridge = lab.start()
@@ -97,6 +98,7 @@ def test_a_repaired_deploy_is_a_warning(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize(("is_running", "remedy"), [(True, "alias"), (False, "render")])
+@pytest.mark.drift("Swarm rolls it back, **with the rest of the release**")
 def test_a_release_that_swarm_rolled_back_is_not_synced(
     lab: Lab, is_running: bool, remedy: str
 ) -> None:
