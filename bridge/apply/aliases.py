@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, suppress
+from typing import Any
 
 from bridge.apply.contents import Data, holds
 from bridge.errors import ContentRefused, NameTaken, NotFound, SwarmRefused, VaultRefused
@@ -21,6 +22,8 @@ from bridge.sources.kinds import kind_of
 
 _FORMER_ALIASES = 200
 """Most removed aliases that a version remembers; only repeated rollbacks give it several."""
+
+_DEPLOYED = "a deploy has named the alias in the meantime"
 
 
 class IssuedValues:
@@ -85,7 +88,8 @@ class Switcher:
         if data is None:
             return Outcome(action, Result.MOVED, "the value of the version is no longer at hand")
         for service_id in action.previous_of:
-            self._replace_previous_spec(service_id, action)
+            if not self._replace_previous_spec(service_id, action):
+                return Outcome(action, Result.MOVED, _DEPLOYED)
         for alias in action.removes:
             self._record(alias)
         try:
@@ -96,7 +100,7 @@ class Switcher:
         except SwarmRefused as error:
             if "is in use" not in error.message:
                 raise
-            return Outcome(action, Result.MOVED, "a deploy has named the alias in the meantime")
+            return Outcome(action, Result.MOVED, _DEPLOYED)
         return Outcome(action, Result.DONE)
 
     def _value(self, action: SwitchAlias) -> Data | None:
@@ -121,18 +125,22 @@ class Switcher:
             f"Vault and the configuration no longer give the bytes of {version.docker_name}",
         )
 
-    def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> None:
-        """Change a label, which restarts no task: a rollback to a removed secret fails (I1)."""
+    def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> bool:
+        """Change a label, which restarts no task: a rollback to a removed secret fails (I1).
+
+        Returns:
+            False if a deploy has come since the decision: it would lose its rollback.
+        """
         with suppress(NotFound):
             raw = self._swarm.service(service_id)
-            template = (raw.get("PreviousSpec") or {}).get("TaskTemplate") or {}
-            references = (template.get("ContainerSpec") or {}).get("Secrets") or ()
-            named = {reference["SecretID"] for reference in references}
-            if named.isdisjoint(alias.id for alias in action.removes):
-                return  # the switch of another secret has just replaced it
+            if _names_any(raw["Spec"], action.removes):
+                return False
+            if not _names_any(raw.get("PreviousSpec") or {}, action.removes):
+                return True  # the switch of another secret has just replaced it
             labels = {**(raw["Spec"].get("Labels") or {}), WOKEN: f"alias {action.removes[0].id}"}
             spec = {**raw["Spec"], "Labels": labels}
             self._swarm.update_service(service_id, raw["Version"]["Index"], spec)
+        return True
 
     def _record(self, alias: Alias) -> None:
         """Note an alias on its version, so that tasks with it still count as that version's."""
@@ -154,3 +162,9 @@ class Switcher:
         for file, name in action.creates:
             labels = alias_labels(version.instance, version.secret, file, version.id)
             self._swarm.create_secret(name, data[file], labels, driver)
+
+
+def _names_any(spec: Mapping[str, Any], aliases: Collection[Alias]) -> bool:
+    container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
+    named = {reference["SecretID"] for reference in container.get("Secrets") or ()}
+    return any(alias.id in named for alias in aliases)

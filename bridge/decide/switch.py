@@ -40,7 +40,24 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
             decisions.append(switch.decide(updated))
         elif hold := _awaits_proof(target, aliases, services, context):
             decisions.append(Decision(holds=(hold,)))
+        decisions.append(Decision(holds=tuple(_never_verified(target, context))))
     return total(decisions)
+
+
+def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
+    """Say so if deploys keep interrupting a rollout for which baking between them is not enough."""
+    newest = target.mirrors[0] if target.mirrors else None
+    for (service_id, version_id), trial in context.memory.trials.items():
+        service = context.swarm.service_by_id.get(service_id)
+        if not (service and newest and newest.id == version_id) or newest.rolled(service_id):
+            continue
+        enough = max(context.rollout.bake, service.monitor) + context.rollout.timeout
+        if trial.earlier > enough:
+            message = (
+                f"deploys send {service.name} back to the alias before it is verified on"
+                f" {newest.docker_name}: stop them for one rollout"
+            )
+            yield Hold(secret=target.secret.name, reason=Reason.ALIAS_OUTDATED, message=message)
 
 
 def _awaits_proof(

@@ -66,7 +66,7 @@ def due_of(target: Target, found: Sequence[Generation], known: Context) -> Due:
     """
     if target.secret.aliases:
         aliases = aliases_of(target, known)
-        if needs_generation(aliases, target):
+        if needs_generation(aliases, target, known.swarm):
             # The former generation cannot end first, since the alias still holds it.
             forced_at = known.now if aliases.urgent else _by_time(target, found, known).forced_at
             why = f"its alias needs a value: {aliases.lacking}"

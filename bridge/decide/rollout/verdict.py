@@ -13,12 +13,14 @@ from bridge.decide.services.observed import is_own
 from bridge.decide.services.progress import last_error
 from bridge.decide.services.trials import tasks_ended_on, trial_of
 from bridge.decide.services.unstarted import Hindrance, reason_of, swarmed_back
+from bridge.decide.versions.failing import fails_after_all
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Task
 
 
 class Blameless(Enum):
@@ -216,24 +218,37 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
     """Judge the rollouts that a deploy has undone by naming the alias, which blames nothing."""
     if not any(binding.on_alias for binding in rollout.bindings.values()):
         return
-    service = rollout.service
+    failed: list[SecretChange] = []
+    failed_tasks: list[Task] = []
     for change in _left(rollout):
-        was_sent = not change.record.done and change.record.index != service.index
-        if was_sent and rollout.bindings[change.secret].on_alias:
-            rollout.cut_short = change.is_intact(service)
-            if not change.version.good:
-                _judge_trial(rollout, change)
+        if not (rollout.bindings[change.secret].on_alias and _is_cut_short(rollout, change)):
+            continue
+        rollout.cut_short = change.is_intact(rollout.service)
+        if change.version.good:
+            continue
+        ended = tasks_ended_on(rollout.service, change.version, rollout.context.swarm)
+        if len(ended) > 1:
+            failed.append(change)
+            failed_tasks += ended
+        else:
+            _judge_trial(rollout, change)
+    if failed:
+        # Deploys may come too often for Swarm's verdict, or erase it.
+        error = last_error(failed_tasks, frozenset(change.version.id for change in failed))
+        why = f"its tasks failed between deploys; a task reported: {error}"
+        judge(Failure(rollout, failed, why, reverted=True))
+
+
+def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
+    """Return whether a rollout was open, or its service has failed since the bake."""
+    service, context, version = rollout.service, rollout.context, change.version
+    if not change.record.done:
+        return change.record.index != service.index
+    return not version.good and fails_after_all(service, version, context.swarm, context.now)
 
 
 def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
     service, version, context = rollout.service, change.version, rollout.context
-    ended = tasks_ended_on(service, version, context.swarm)
-    if len(ended) > 1:
-        # Deploys may come too often for Swarm's verdict, or erase it.
-        error = last_error(ended, frozenset({version.id}))
-        why = f"its tasks failed between deploys; a task reported: {error}"
-        judge(Failure(rollout, [change], why, reverted=True))
-        return
     trial = trial_of(service, version, context)
     has_baked = trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
     # Only a service that has converged is verified, and only Vault proves the bridge's own login.
@@ -245,6 +260,8 @@ def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
             change.secret, State.ROLLING, Reason.CONVERGED, "it has baked between deploys"
         )
         return
+    if version.has_a_try_left(service.id):
+        return  # the try alone of a suspect is over once its record is gone
     why = f"a deploy has sent {service.name} back to the alias"
     records.start_over(rollout, version, Reason.SUPERSEDED, why)
 

@@ -24,10 +24,16 @@ def trials_of(context: Context) -> dict[tuple[str, str], Trial]:
     trials = {}
     for service_id, version_id in keys:
         service, version = swarm.service_by_id.get(service_id), swarm.mirror_by_id.get(version_id)
-        if service and version and not (version.good or version.quarantined):
+        if service and version and _is_on_trial(version, service):
             trial = before.get((service_id, version_id), Trial(looked=context.now))
             trials[service_id, version_id] = _continued(trial, service, version, context)
     return trials
+
+
+def _is_on_trial(version: SecretVersion, service: Service) -> bool:
+    if version.quarantined:
+        return version.has_a_try_left(service.id) and version.is_rolling_to(service.id)
+    return not version.good
 
 
 def _continued(trial: Trial, service: Service, version: SecretVersion, context: Context) -> Trial:
@@ -51,7 +57,16 @@ def trial_of(service: Service, version: SecretVersion, context: Context) -> Tria
 
 
 def tasks_ended_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
-    """Return the tasks that ended by themselves on a version, since the latest ``retry``."""
+    """Return the tasks that ended by themselves on a version, since the latest ``retry``.
+
+    Not those that had another version which is set aside: a suspect is judged by its try alone.
+    """
     tasks = (t for t in swarm.tasks_by_service.get(service.id, ()) if version.id in t.secret_ids)
     since = moment(version.failed)
-    return [task for task in tasks if task.ended_by_itself and not task.lost and task.seen > since]
+    ended = (task for task in tasks if task.ended_by_itself and not task.lost and task.seen > since)
+    return [task for task in ended if not _had_another_set_aside(task, version, swarm)]
+
+
+def _had_another_set_aside(task: Task, version: SecretVersion, swarm: SwarmView) -> bool:
+    others = (swarm.mirror_by_id.get(other) for other in task.secret_ids - {version.id})
+    return any(other and other.quarantined and not other.good for other in others)

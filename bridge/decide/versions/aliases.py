@@ -85,7 +85,9 @@ def _due(
 ) -> SecretVersion | None:
     usable = _usable(target, urgent=urgent)
     proven = next((version for version in usable if version.good), None)
-    if usable and _nobody_can_try(target, context.swarm):
+    # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
+    is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
+    if usable and not is_redeployed and _nobody_can_try(target, context.swarm):
         proven = usable[0]
     if urgent:
         return _at_once(proven, usable, target, context) or held
@@ -121,6 +123,10 @@ def _usable(target: Target, *, urgent: bool) -> list[SecretVersion]:
             continue
         usable.append(version)
     return usable
+
+
+def _lacks_a_service(target: Target, swarm: SwarmView) -> bool:
+    return any(mapping.service not in swarm.service_by_name for mapping in target.secret.services)
 
 
 def _nobody_can_try(target: Target, swarm: SwarmView) -> bool:
@@ -160,9 +166,14 @@ def why_lacking(version: SecretVersion, target: Target, context: Context) -> str
     return None
 
 
-def needs_generation(aliases: Aliases, target: Target) -> bool:
+def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool:
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:
         return False
+    if aliases.urgent:
+        return True
+    users = (s for alias in aliases.outdated for s in swarm.services_by_alias.get(alias.id, ()))
+    if any(service.reruns for service in users):
+        return False  # a job holds the switch, and each restart would lose the value again (I5)
     # A newer one that is on trial may yet bring its value along.
-    return aliases.urgent or [aliases.due] == _usable(target, urgent=False)[:1]
+    return [aliases.due] == _usable(target, urgent=False)[:1]

@@ -8,6 +8,7 @@ version stays valid for that.
 3. What ended with its node, or could not be started, tells nothing of the version. Nor is a task
    missed that no node takes: another version would not be placed either.
 4. What failed before the latest update may be repaired by it, but not before that has finished.
+   An update that takes the version away repairs nothing.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def _fails_since(
     """Return whether a service fails on a version, by the tasks that ended after some time."""
     if service.reruns or not service.desired_tasks:
         return False
-    if service.update not in UNFINISHED:  # 4
+    if service.update not in UNFINISHED and mirror.id in service.secret_ids:  # 4
         since = max(since, service.update_started)
     own = swarm.tasks_by_service.get(service.id, ())
     slots = grouped(

@@ -50,6 +50,8 @@ def _replaced(target: Target, swarm: SwarmView) -> list[SecretVersion]:
     newest, *older = target.mirrors
     if newest.quarantined or any(v.id in swarm.used_ids or v.id in swarm.back_ids for v in older):
         return []
+    if swarm.hand_made_under_alias(target.secret):
+        return []  # any deploy may bring its value, which may be the former one
     current = newest.identity, target.current  # after a restore these may be two
     unmarked = [version for version in older if _is_news(version, current)]
     if newest.good:

@@ -67,8 +67,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
-    # Without its Docker secret, nothing would rotate the static role of a former generation.
-    kept |= {m.id for m in target.mirrors if m.leased and not m.leased.ended}
+    kept |= _still_valid(target)
     wake: list[float] = []
     for mirror in reversed(unneeded):
         if mirror.id in kept:
@@ -85,6 +84,11 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             why = f"unused, and {over}"
         removals.append(_removal(target, mirror, why))
     return Pruning(tuple(removals), tuple(wake))
+
+
+def _still_valid(target: Target) -> set[str]:
+    """Without its Docker secret, nothing would rotate the static role of a former generation."""
+    return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
 
 def _removals_in_part(

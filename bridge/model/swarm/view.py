@@ -276,6 +276,11 @@ class SwarmView:
         alias = self.alias_by_id.get(secret_id)
         return alias is not None and alias.version_id not in self.mirror_by_id
 
+    def hand_made_under_alias(self, secret: DesiredSecret) -> list[DockerSecret]:
+        """Return what has the name of a configured alias, and a value that no version records."""
+        holders = (self.secret_by_lower_name.get(name.lower()) for _, name in secret.aliases)
+        return [holder for holder in holders if holder and not self.is_a_bridges(holder.id)]
+
     @cached_property
     def aliased_ids(self) -> frozenset[str]:
         """Ids of the versions that an alias holds: any deploy may give them to a service."""

@@ -169,12 +169,19 @@ class _Secret:
     def status(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> SecretStatus:
         """Return the document. A hand-made version in use may hold the former value."""
         status, users = self._status(plan), self.world.swarm.services_by_secret
-        if not hand_made:
+        aliases = self.world.swarm.hand_made_under_alias(self.desired) if self.desired else []
+        if not (hand_made or aliases):
             return status
+        hand_made = list({each.id: each for each in (*hand_made, *aliases)}.values())
         left = sorted({service.name for each in hand_made for service in users.get(each.id, ())})
         status = replace(status, complete=None if left else status.complete, former="in use")
+        if status.before_since == "unused":
+            status = replace(status, before_since="in use")
         if status.rollout != "idle":
             return status
+        if aliases and not left:
+            summary, to_do = wording.not_an_alias([each.name for each in aliases], self.condition)
+            return replace(status, rollout="held", summary=summary, to_do=to_do)
         summary, to_do = wording.left_behind([each.name for each in hand_made], left)
         return replace(status, rollout="held" if left else "idle", summary=summary, to_do=to_do)
 

@@ -110,6 +110,13 @@ def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str,
     return text, step if services else ""
 
 
+def not_an_alias(names: Sequence[str], condition: Condition) -> tuple[str, str]:
+    """Return summary and next step while hand-made Docker secrets have the names of aliases."""
+    text = f"any deploy may bring the hand-made {few(sorted(names))}, which may be the former value"
+    adopt = encode.shell("vault-bridge", "adopt", condition.name)
+    return text, f"for the swarm's operators: `{adopt}`, or give `alias` another name"
+
+
 def to_do(condition: Condition, secret: DesiredSecret | None, good: int | None) -> str:
     """Return the next step, as a ``vault`` command where one helps.
 

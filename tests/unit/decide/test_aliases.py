@@ -16,6 +16,7 @@ from bridge.model.configuration.desired import (
     Retain,
     Rollout,
 )
+from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.window import Window
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration, SwitchAlias, TendGeneration
@@ -25,9 +26,12 @@ from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Adopted
+from bridge.model.swarm.service import Kind
 from bridge.operate.requests import Operator
+from bridge.report.vault_status.verdict import Goal
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench
+from tests.model.status import Status
 from tests.support.builders import (
     BORN,
     NOW,
@@ -40,6 +44,7 @@ from tests.support.builders import (
     service_of,
 )
 from tests.support.fakes import POISON, Crash
+from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.store import secrets_of
 
 NAMES = ("a", "b", "c")
@@ -83,6 +88,9 @@ class Stack(Bench):
 
     def id_of(self, name):
         return self.look().secret_by_lower_name[name].id
+
+    def version(self, name):
+        return self.look().mirror_by_id[self.id_of(name)]
 
     def references(self):
         file = {"UID": "0", "GID": "0", "Mode": 0o444}
@@ -292,16 +300,114 @@ def test_an_alias_that_cannot_follow_says_so():
     assert Reason.ALIAS_OUTDATED in {hold.reason for hold in stack.plan.holds}
 
 
+@pytest.mark.parametrize("seconds", [60, 66], ids=["in a crash", "between two"])
+def test_a_deploy_erases_no_failure_after_the_bake(seconds, monkeypatch):
+    stack = Stack(bake=5.0, max_in_flight=1)
+    stack.write("p2")
+    stack.seconds_pass(3)
+    while not stack.version("db_v2").rolled(stack.ids["a"]):
+        stack.seconds_pass(1)
+    baked, bad = stack.clock(), stack.version("db_v2").id
+
+    def fails(task):
+        has_it = any(reference["SecretID"] == bad for reference in secrets_of(task["Spec"]))
+        return has_it and task["ServiceID"] == stack.ids["a"] and (stack.clock() - baked) % 10 < 6
+
+    monkeypatch.setattr(Cluster, "_fails", staticmethod(fails))
+    stack.seconds_pass(seconds)
+    stack.deploy()
+    stack.seconds_pass(20)
+    assert (stack.alias, stack.condition.state) == ("p1", State.DEGRADED)
+
+
+def test_between_deploys_a_good_version_is_not_blamed_for_another_secrets_bad_one():
+    stack = Stack(action="continue", bake=10.0)
+    other = replace(
+        stack.desired.secrets[0],
+        name="mq",
+        source=KvPath("", "kv", "mq"),
+        aliases=(("", "mq"),),
+        services=tuple(Mapping(name, (FileFields("mq"),)) for name in NAMES),
+    )
+    stack.vault.write("mq", "m1")
+    stack.desired = replace(stack.desired, secrets=(*stack.desired.secrets, other))
+    stack.cycles_come_to_rest()
+    stack.aliases += other.aliases
+    stack.deploy()
+    stack.cycles_come_to_rest()
+    stack.write("p2")
+    stack.vault.write("mq", POISON)
+    stack.deploy_every(5, 40)
+    assert stack.alias == "p2 m1"
+
+
+def test_deploys_that_leave_no_time_to_verify_are_reported():
+    stack = Stack(timeout=40.0)
+    stack.desired = replace(stack.desired, verify=(Probe(services="*"),))
+    for service_id in stack.ids.values():
+        stack.swarm.edit(service_id, lambda spec: spec["UpdateConfig"].update(Monitor=30 * 10**9))
+    stack.cycles_come_to_rest()
+    stack.write("p2")
+    stack.deploy_every(15, 8)
+    assert stack.alias == "p1"
+    assert any("deploys send a back" in h.message and not h.waits for h in stack.plan.holds)
+
+
+def test_a_release_that_comes_just_before_the_switch_keeps_its_rollback():
+    stack, released = Stack(), []
+
+    def release(spec):
+        spec["TaskTemplate"]["ContainerSpec"].update(Image="next", Secrets=stack.references())
+        released.append(True)
+
+    def before_the_switch(_world, plan):
+        if actions_of(plan, SwitchAlias):
+            stack.swarm.edit(stack.ids["a"], release)
+
+    stack.a_plan_is_made = before_the_switch
+    stack.write("p2")
+    while not released:
+        stack.seconds_pass(1)
+    previous = stack.swarm.service(stack.ids["a"])["PreviousSpec"]
+    assert previous["TaskTemplate"]["ContainerSpec"]["Image"] != "next"
+
+
+def test_removing_the_stack_passes_no_approval():
+    stack = Stack()
+    stack.desired = replace(stack.desired, max_services=1)
+    stack.rotate("p2")
+    for service_id in stack.ids.values():
+        stack.swarm.remove_service(service_id)
+    stack.cycles_come_to_rest()
+    assert stack.alias == "p1"
+
+
+@pytest.mark.parametrize("adopted", [False, True])
+def test_nothing_is_unused_while_a_deploy_may_bring_a_hand_made_value(adopted):
+    stack = Stack("user", "password", hand_made=True)
+    if adopted:
+        stack.swarm.deploy("unlisted", 1, "rollback", secrets=stack.references())
+        stack.adopt(version=0)
+    stack.cycles_come_to_rest()
+    stack.rotate("p2")
+    status = Status(stack.desired, stack.former, stack.plan)
+    (document,) = (each for name, each in status.documents.items() if name.endswith("/db"))
+    assert stack.alias == "p1 p1"
+    assert not any(version.unused for version in stack.look().mirrors)
+    assert not status.is_done(Goal("kv/db", document.seen, document.seen, until_unused=True))
+    assert document.rollout == "held"
+
+
 # --- credentials that Vault issues once -----------------------------------------------------------
 
 
-def issued(*generations, alias_of=None, on, values=()):
+def issued(*generations, alias_of=None, on, values=(), others=()):
     secrets = list(generations)
     if alias_of:
         labels = alias_labels("default", "db", "", f"id-{alias_of}")
         secrets.append(DockerSecret("id-db", "db", NOW, labels))
     desired = desired_of(secrets=[replace(leased("api"), aliases=(("", "db"),))])
-    world = leased_world(secrets, [service_of("api", on)])
+    world = leased_world(secrets, [service_of("api", on), *others])
     return plan_of(desired, world, Memory(values=frozenset(values)))
 
 
@@ -340,3 +446,10 @@ def test_an_alias_that_cannot_follow_a_rollback_gets_a_new_generation():
     )
     assert actions_of(plan, MintGeneration)
     assert not actions_of(plan, TendGeneration)
+
+
+def test_no_generation_is_issued_for_a_switch_that_a_job_holds():
+    job = replace(service_of("migrate", "db"), kind=Kind.JOB)
+    generations = generation_secret(1), generation_secret(2)
+    plan = issued(*generations, alias_of="db_v1", on="db_v2", others=[job])
+    assert not actions_of(plan, MintGeneration)
