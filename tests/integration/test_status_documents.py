@@ -289,6 +289,9 @@ def test_after_a_trigger_only_a_later_heartbeat_counts_and_no_secret_is_taken_fo
     assert scene.read("wake") == {"paths": [f"{scene.mount}/db"]}
     world = scene.world()
     scene.cycle(replace(world, vault=replace(world.vault, triggered=BORN)))
+    assert code() == 4  # it answers an earlier write
+    asked = scene.server.get(f"{scene.mount}/metadata/wake")["updated_time"]
+    scene.cycle(replace(world, vault=replace(world.vault, triggered=asked)))
     assert code() == 0
     scene.settings = replace(scene.settings, trigger=Trigger(scene.mount, "db"))
     scene.cycle()
