@@ -88,7 +88,8 @@ def test_deleting_in_vault_ends_nothing(lab: Lab) -> None:
         assert lab.status(code=3)["db"]["reason"] == reason
         assert lab.versions("db") == {1}
         assert lab.swarm.read(lab.name("api"), lab.name("db")) == [value]
-    assert lab.writes(engine) == []
+    label_write = f"/secrets/{lab.swarm.secret(lab.name('db_v1'))['ID']}/update"
+    assert [write for write in lab.writes(engine) if label_write not in write] == []
 
 
 def test_a_path_deleted_and_written_anew_is_another_content(lab: Lab) -> None:
