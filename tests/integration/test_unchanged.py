@@ -56,7 +56,8 @@ def test_a_skipped_service_is_current_and_its_value_is_kept(lab, form):
     status = lab.status()[name]
     assert (status["state"], status["running_version"]) == ("Synced", 4)
     assert {service["version"] for service in status["services"]} == {4}
-    assert 1 not in status["unused"]
+    # As a file, the version's other value is replaced and may be revoked; b's own never changed.
+    assert (1 in status["unused"]) == (form == "files")
     shown = lab.cli("status", lab.name(name))
     assert f"{lab.name('b')} (kept)" in shown
     assert f"v4 on {lab.name('b')}: skipped" in shown
