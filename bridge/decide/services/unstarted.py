@@ -124,8 +124,9 @@ def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
     Only tasks with the same secrets as the latest count. The engine lists those of earlier updates
     too, which may have had one of the versions, and have crashed on another.
     """
-    on_it = (task for task in tasks if wanted & task.secret_ids and not task.lost)
-    over = [task for task in on_it if task.refused or task.ended_by_itself]
+    ended = [task for task in tasks if not task.lost and (task.refused or task.ended_by_itself)]
+    # Swarm also rolls back for a task of the deploy before, which had none of the versions.
+    over = [task for task in ended if wanted & task.secret_ids] or [t for t in ended if t.refused]
     if not over:
         return ""
     latest = max(over, key=lambda task: task.seen)

@@ -472,3 +472,8 @@ def test_a_mark_is_not_over_for_what_a_torn_look_shows(torn: bool, over: bool) -
     )
     dropped = {key for note in actions_of(plan_of(DESIRED, world), Annotate) for key in note.drop}
     assert (f"{BLOCKED}id-api" in dropped) == over
+
+
+def test_a_rollback_for_a_task_of_the_deploy_before_says_nothing_of_the_version():
+    refused = task_of(API, "db_v1", state="rejected", error=NO_IMAGE)
+    assert swarmed_back([refused], frozenset({"id-db_v2"})) == NO_IMAGE
