@@ -23,7 +23,7 @@ def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollou
         return
     # A skipped service may name only an alias that keeps its bytes, and need not leave that.
     in_the_way = [each for each in on_alias if _names_outdated(each, aliases)]
-    if in_the_way and _can_switch(name, aliases, in_the_way):
+    if _can_switch(name, aliases, in_the_way):
         for rollout in in_the_way:
             _send_alone(rollout, name)
         return
@@ -44,7 +44,7 @@ def _is_ready(rollout: ServiceRollout, name: str) -> bool:
 
 
 def _can_switch(name: str, aliases: Aliases, on_alias: Sequence[ServiceRollout]) -> bool:
-    if aliases.due is None or aliases.lacking or not aliases.outdated:
+    if aliases.due is None or aliases.lacking or not on_alias:
         return False
     return all(_is_ready(r, name) and r.bindings[name].wanted == aliases.due for r in on_alias)
 
