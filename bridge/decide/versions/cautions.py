@@ -44,6 +44,7 @@ def cautions(
         yield from _of_nodes_that_are_down(name, own, swarm)
     if wish.do == Do.ROLLBACK:
         yield from _of_going_back(chosen(own, wish), swarm)
+        yield from _of_former_issuer(chosen(own, wish), own)
     elif wish.do in (Do.RESUME, Do.RETRY):
         yield from what_stays(wish, own, swarm)
 
@@ -109,6 +110,15 @@ def _of_going_back(to: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
         yield (
             f"{to.docker_name} is {to.deletion} in Vault, so somebody may want nobody to have it:"
             " make sure that its value is still valid, and has not leaked."
+        )
+
+
+def _of_former_issuer(to: SecretVersion | None, own: Sequence[SecretVersion]) -> Iterator[str]:
+    """Warn of a certificate whose issuer was replaced, since only the present one is read."""
+    if to and to.leased and own[0].leased and to.leased.issuer != own[0].leased.issuer:
+        yield (
+            f"{to.docker_name} is of a former issuer, which the bridge no longer watches: make sure"
+            " that this issuer is not revoked."
         )
 
 

@@ -10,6 +10,7 @@ import pytest
 from bridge.decide.cycle import decide
 from bridge.decide.inferred import infer_vault
 from bridge.decide.remember import remember
+from bridge.decide.versions.cautions import cautions
 from bridge.model.cycle.actions import (
     Annotate,
     MintGeneration,
@@ -281,3 +282,12 @@ def test_new_keys_survive_the_label() -> None:
     more = {"exclude_cn_from_sans": True, "private_key_format": "pkcs8", "issuer_ref": "b"}
     source = replace(KEEPS, common_name="", uri_sans=("a:b",), **more)
     assert read_source(source_label(source)) == source
+
+
+@pytest.mark.parametrize("issuer", ["first", "second"])
+def test_a_rollback_to_a_certificate_of_a_former_issuer_is_warned_of(issuer):
+    newer = certificate(2, 1, **certificate_labels("web", "02", NOW + HOUR, issuer))
+    swarm = leased_world([certificate(1, 2), newer], []).swarm
+    request = OperatorRequest(do=Do.ROLLBACK, at=timestamp(NOW), to=1)
+    said = " ".join(cautions("db", request, swarm.mirrors_of("default", "db"), swarm))
+    assert ("former issuer" in said) == (issuer == "second")
