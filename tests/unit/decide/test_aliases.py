@@ -198,7 +198,8 @@ def test_a_deploy_passes_no_pause_and_no_window_even_without_services(hold):
     stack = Stack()
     for service_id in stack.ids.values():
         stack.swarm.remove_service(service_id)
-    before = stack.desired
+    unlisted = replace(stack.desired.secrets[0], services=())
+    stack.desired = before = replace(stack.desired, secrets=(unlisted,))
     if hold == "pause":
         stack.ask("pause")
     else:
