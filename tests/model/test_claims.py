@@ -154,3 +154,24 @@ def test_a_version_that_is_set_aside_for_another_service_excuses_no_crash():
     model.swarm.edit(model.ids["a"], lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
     model.a_late_crash("db", after=3, seconds=20)
     assert not [write for write in model.ledger.marked_unused if write.path == "db"]
+
+
+def test_replacing_another_secret_is_no_evidence_that_the_crashes_are_over():
+    model = Model()
+    settings = SETTINGS | {"everybody": True}
+    model.begin(("rollback", "pause", "rollback"), (0, 1, 3), **settings)
+    model.time_passes(4)
+    model.a_late_crash("key", after=0, seconds=14)
+    model.deleted("key", back=0)
+    model.deployed_again("c", replicas=0, away=0, same=True)
+    model.a_rotation_that_cannot_be_started("a", times=2)
+    model.teardown()
+
+
+def test_a_crash_loop_is_seen_across_the_rollback_of_another_version():
+    model = Model()
+    settings = {"in_flight": 3, "everybody": True, "lags": False, "keep": 1, "verified": True}
+    model.begin(("rollback", "rollback", "pause"), (3, 1, 3), **settings)
+    model.a_late_crash("key", after=0, seconds=4)
+    model.a_whole_rotation("db", FIRST)
+    model.teardown()

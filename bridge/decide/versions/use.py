@@ -73,19 +73,17 @@ def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Ite
 
 
 def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
-    """Return whether a slot fails again and again on a version, even if its task is up just now."""
+    """Return whether a slot fails again and again on a version, even if its task is up just now.
+
+    Another secret excuses nothing: only time shows that replacing it has ended the crashes.
+    """
     for service in swarm.services_by_secret.get(version.id, ()):
         tasks = swarm.tasks_by_service.get(service.id, ())
-        failed = (
-            (task.place, task) for task in tasks if task.failed and version.id in task.secret_ids
-        )
+        failed = ((task.place, task) for task in tasks if task.failed and now - task.seen < LATELY)
         for slot in grouped(failed).values():
-            recent = [task for task in slot if now - task.seen < LATELY]
-            if not recent[1:] or now - max(task.seen for task in recent) >= RECOVERED:
-                continue
-            # Another secret excuses a slot only if it excuses each failure, and has been replaced.
-            on_present_spec = any(task.secret_ids == service.secret_ids for task in recent)
-            if on_present_spec or any(_speaks_against(version, task, swarm) for task in recent):
+            # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
+            on_it = (task for task in slot if version.id in task.secret_ids)
+            if len(slot) > 1 and any(now - task.seen < RECOVERED for task in on_it):
                 return True
     return False
 
