@@ -399,6 +399,45 @@ def test_nothing_is_unused_while_a_deploy_may_bring_a_hand_made_value(adopted):
     assert document.rollout == "held"
 
 
+def test_an_alias_that_is_removed_while_a_switch_waits_returns_with_the_version_of_the_others():
+    stack = Stack("user", "password")
+    stack.swarm.deploy("job", 1, "rollback", secrets=stack.references()[:1])
+    job = stack.look().service_by_name["job"].id
+    stack.swarm.edit(
+        job, lambda spec: spec["TaskTemplate"].update(RestartPolicy={"Condition": "none"})
+    )
+    stack.rotate("p2", "u2")
+    stack.swarm.remove_secret(stack.id_of("db_password"))
+    stack.cycles_come_to_rest()
+    assert stack.alias == "u p1"
+
+
+def test_an_alias_with_the_name_of_another_secrets_version_asks_for_another_name():
+    stack = Stack()
+    other = replace(stack.desired.secrets[0], name="mq", services=(), aliases=(("", "db_v1"),))
+    stack.desired = replace(stack.desired, secrets=(*stack.desired.secrets, other))
+    stack.cycles_come_to_rest()
+    (condition,) = (each for each in stack.plan.conditions if each.name == "mq")
+    assert condition.reason == Reason.ALIAS_UNMANAGED
+    assert "give `alias` another name" in condition.message
+
+
+@pytest.mark.parametrize("change", ["format", "files"])
+def test_no_alias_gets_other_bytes_than_its_version_has(change):
+    stack = Stack("user", "password") if change == "files" else Stack()
+    secret = stack.desired.secrets[0]
+    if change == "format":
+        secret = replace(secret, content=Content(format=Format.JSON), aliases=(("", "new"),))
+    else:
+        files = (*secret.content.files, ("again", Content(format=Format.RAW, field="user")))
+        content = replace(secret.content, files=files)
+        secret = replace(secret, content=content, aliases=(*secret.aliases, ("again", "new")))
+    stack.desired = replace(stack.desired, secrets=(secret,))
+    stack.cycles_come_to_rest()
+    assert "new" not in stack.look().secret_by_lower_name
+    assert any("than the configuration has now" in hold.message for hold in stack.plan.holds)
+
+
 # --- credentials that Vault issues once -----------------------------------------------------------
 
 
