@@ -8,7 +8,7 @@ from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
-from bridge.decide.versions.aliases import Aliases, why_lacking
+from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.window import opening_of
@@ -19,7 +19,6 @@ from bridge.model.stored.alias import Alias, alias_labels
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
-from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 
@@ -231,12 +230,6 @@ class _Switch:
             message=f"the alias {names} does not have v{number} yet: {why}",
             waits=waits,
         )
-
-
-def services_naming(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]:
-    """Return the services whose spec names any of some aliases."""
-    users = (service for alias in aliases for service in swarm.services_by_alias.get(alias.id, ()))
-    return list({service.id: service for service in users}.values())
 
 
 def _names(services: Sequence[Service]) -> str:

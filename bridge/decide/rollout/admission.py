@@ -15,10 +15,11 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.records import latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import ROLLED_BACK, Phase
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
@@ -124,7 +125,7 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
     if rollout.cut_short and binding.on_alias:
         return None  # the deploy's update only undoes ours
     waits = case.context.now < rollout.overdue_at
-    by_swarm = service.update in ROLLED_BACK and service.previous is None
+    by_swarm = is_rolled_back_by_swarm(service)
     ours = any(
         c.is_intact(service) for c in rollout.status.changes if c.version.is_rolling_to(service.id)
     )

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from bridge.decide.rollout.records import was_sent_back
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.versions.aliases import Aliases
+from bridge.decide.versions.aliases import Aliases, services_naming
 from bridge.decide.versions.use import untried_by
 from bridge.model.reasons import Reason, State
 
@@ -22,7 +22,7 @@ def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollou
     if not sent_back:
         return
     # A skipped service may name only an alias that keeps its bytes, and need not leave that.
-    in_the_way = [each for each in on_alias if _names_outdated(each, aliases)]
+    in_the_way = _naming_outdated(on_alias, aliases)
     if _can_switch(name, aliases, in_the_way):
         for rollout in in_the_way:
             _send_alone(rollout, name)
@@ -33,10 +33,10 @@ def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollou
         _hold(rollout, name, others)
 
 
-def _names_outdated(rollout: ServiceRollout, aliases: Aliases) -> bool:
-    users = rollout.context.swarm.services_by_alias
-    named_by = (service for alias in aliases.outdated for service in users.get(alias.id, ()))
-    return any(service.id == rollout.service.id for service in named_by)
+def _naming_outdated(rollouts: Sequence[ServiceRollout], aliases: Aliases) -> list[ServiceRollout]:
+    naming = services_naming(aliases.outdated, rollouts[0].context.swarm)
+    ids = {service.id for service in naming}
+    return [rollout for rollout in rollouts if rollout.service.id in ids]
 
 
 def _is_ready(rollout: ServiceRollout, name: str) -> bool:

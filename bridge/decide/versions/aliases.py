@@ -10,6 +10,7 @@ from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import same_content
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
 
@@ -166,14 +167,19 @@ def why_lacking(version: SecretVersion, target: Target, context: Context) -> str
     return None
 
 
+def services_naming(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]:
+    """Return the services whose spec names any of some aliases."""
+    users = (service for alias in aliases for service in swarm.services_by_alias.get(alias.id, ()))
+    return list({service.id: service for service in users}.values())
+
+
 def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool:
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:
         return False
     if aliases.urgent:
         return True
-    users = (s for alias in aliases.outdated for s in swarm.services_by_alias.get(alias.id, ()))
-    if any(service.reruns for service in users):
+    if any(service.reruns for service in services_naming(aliases.outdated, swarm)):
         return False  # a job holds the switch, and each restart would lose the value again (I5)
     # A newer one that is on trial may yet bring its value along.
     return [aliases.due] == _usable(target, urgent=False)[:1]
