@@ -63,6 +63,7 @@ class LeasedModel(LeasedMachine):
         self.leases.seen_end = self.verdicts.kept(self.a_credential_is_revoked)
         self._invalid: set[str] = set()
         self._retired: set[str] = set()
+        self._had_successor: dict[str, bool] = {}
         self._few_at: dict[str, float] = {}
         self._outage_at = 0.0
         self._newest: dict[str, SecretVersion] = {}
@@ -80,8 +81,7 @@ class LeasedModel(LeasedMachine):
         assert version.leased
         if version.leased.at_once == "first":
             return
-        own = view.mirrors_of("default", version.secret)
-        newer = [other for other in own if version.identity < other.identity]
+        newer = self.newer_than(version)
         assert version.leased.retiring or not version.leased.lease
         good_for = max((self.clock() - instant(m.good) / 1e9 for m in newer if m.good), default=0.0)
         absent = self.nodes_down() if good_for >= OVERLAP_MAX else set()
@@ -90,7 +90,16 @@ class LeasedModel(LeasedMachine):
         if version.leased.at_once:
             return  # it need not wait for a successor
         if version.good and not failed and not self.pair_may_take(version, newer):
-            assert any(m.good or self.none_runs_on(m, view) for m in newer), version
+            # Retiring is final, so what counts is the state when the bridge marked it.
+            assert self._had_successor.get(version.id) or self.has_successor(version), version
+
+    def newer_than(self, version: SecretVersion) -> list[SecretVersion]:
+        own = self.look().mirrors_of("default", version.secret)
+        return [other for other in own if version.identity < other.identity]
+
+    def has_successor(self, version: SecretVersion) -> bool:
+        """I4: return whether a newer generation is good, or all its services are scaled to 0."""
+        return any(m.good or self.none_runs_on(m, self.look()) for m in self.newer_than(version))
 
     def pair_may_take(self, unused: SecretVersion, newer: Collection[SecretVersion]) -> bool:
         """I4: return whether a static pair's next generation may take the role of a good password.
@@ -190,6 +199,9 @@ class LeasedModel(LeasedMachine):
     def the_bridge_has_written(self) -> None:
         over = {m.id for m in self.look().mirrors if m.leased and m.leased.over}
         self._retired |= over - self.rollback_targets()
+        for version_id in over - self._had_successor.keys():
+            version = self.look().mirror_by_id[version_id]
+            self._had_successor[version_id] = self.has_successor(version)
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
             if former and own[0].order > former.order:
