@@ -229,13 +229,17 @@ class LeasedModel(LeasedMachine):
             return  # I17: the tries for a crash loop become rarer, and never end
         if failures < 3 and now - failed.created >= TIMEOUT:
             return
-        lives = (self.credential(version) for version in valid)
-        expiring = [
-            life.id for life in lives if life.started + life.longest <= now + 2 * TIMEOUT + 1
-        ]
+        expiring = [m.id for m in valid if self.certain_until(m) <= now + 2 * TIMEOUT + 1]
         assert any(self._last_tries[key] < 3 for key in expiring), (failed, self.plan)
         if failures >= 3:
             self._last_tries[min(expiring, key=self._last_tries.__getitem__)] += 1
+
+    def certain_until(self, version: SecretVersion) -> float:
+        """Return how long a credential can be kept; a former role may refuse the next renewal."""
+        life = self.credential(version)
+        if version.secret == "mq" and life.role != self.role_of("mq"):
+            return life.ends
+        return life.started + life.longest
 
     def another_is_issued(self, name: str) -> bool:
         """Tell whether this cycle issues a generation of another secret of service ``b``."""
