@@ -75,6 +75,24 @@ def test_the_credential_of_a_deleted_role_is_revoked(lab: Lab, leased_database: 
 
 
 @pytest.mark.acceptance
+def test_a_service_rolled_back_to_a_former_role_gets_a_new_credential(lab, leased_database):
+    """I17: the rollback sets the new role's only generation aside."""
+    leased = leased_database(default_ttl="1h", rollout={"bake": "10s"})
+    leased.first()
+    lab.service("api", secrets=[(lab.name("db_v1"), "db")])
+    leased.move_to("other")
+    lab.start()
+    eventually(lambda: leased.refers_to() == 2)
+    lab.swarm.roll_back(lab.name("api"))
+    eventually(lambda: any(key.startswith("aside") for key in leased.labels()[2]))
+
+    lab.vault.call("PUT", "sys/leases/revoke", {"lease_id": leased.lease(1), "sync": True})
+
+    leased.settle_on(3)
+    assert leased.can_login(leased.credential())
+
+
+@pytest.mark.acceptance
 def test_tasks_that_crash_on_a_good_lease_get_a_new_one(lab: Lab, leased_database: Make) -> None:
     """The tasks exit once a file names their user; neither Vault nor a `precheck` could tell."""
     leased = leased_database(default_ttl="1h")

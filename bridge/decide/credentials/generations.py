@@ -83,25 +83,43 @@ def with_leases(
     targets: Sequence[Target], generations: Generations, context: Context
 ) -> list[Target]:
     """Return the targets with their usable generations, and those to issue in this cycle."""
-    current_by_name = {
-        t.secret.name: generations_of(t, generations) for t in targets if t.secret.leased
+    in_force = {
+        t.secret.name: _in_force(t, generations, context.swarm) for t in targets if t.secret.leased
     }
     results: list[Target] = []
     for target in targets:
         result = target
-        current = current_by_name.get(target.secret.name, [])
+        current = generations_of(target, generations) if target.secret.leased else []
         if target.secret.content.lease:
             result = with_kv_leases(target, generations_of(target, generations), context)
         elif target.secret.leased:
             result = with_generations(target, current)
-            result = with_mint(result, current, context)
+            result = with_mint(result, in_force[target.secret.name], context)
         former = _of_former_source(target, generations)
         if former:
             result = with_former_generations(result, former)
         urgent = _urgent_reasons([*current, *former], context)
         results.append(replace(result, urgent=urgent) if urgent else result)
-    results = with_shared_retries(results, current_by_name, context)
-    return with_company(results, current_by_name, context)
+    results = with_shared_retries(results, in_force, context)
+    return with_company(results, in_force, context)
+
+
+def _in_force(target: Target, generations: Generations, swarm: SwarmView) -> list[Generation]:
+    """Return the generations that decide when the next one is issued, newest first.
+
+    After the first one of the configured source, those of a former source count too while a service
+    has them: they expire and get lost like any other. One that Vault does not answer for is left
+    out, since its mount may be gone for good.
+    """
+    current = generations_of(target, generations)
+    if not current:
+        return []
+    former = [
+        generation
+        for generation in _of_former_source(target, generations)
+        if generation.mirror.id in swarm.services_by_secret and generation.stage != Stage.UNKNOWN
+    ]
+    return [*current, *former]
 
 
 def _of_former_source(target: Target, generations: Generations) -> list[Generation]:
@@ -132,7 +150,7 @@ def look_after_leases(
         target = by_name.get(name)
         due: Due | None = None
         if target and target.secret.leased:
-            due = due_of(target, generations_of(target, leased), context)
+            due = due_of(target, _in_force(target, leased, context.swarm), context)
         of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
         decisions.append(of_leases)
     decision = _one_end_per_credential(total(decisions), context.swarm)

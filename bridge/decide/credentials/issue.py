@@ -60,9 +60,10 @@ def mint(
     secret = target.secret
     newest = generations[0].mirror if generations else None
     number, docker_name = _next_free_name(target, context)
+    of_source = [g for g in generations if g.mirror.identity.source == secret.source]
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
-        _credential_in_use(generations, context),
+        _credential_in_use(of_source, context),
         vanished=bool(generations) and _was_replaced_in_vault(generations[0]),
     )
     document = context.vault.paths.get(secret.source)

@@ -74,7 +74,7 @@ def with_mint(
     """Return the target with the generation to issue now, or with the hold that delays it.
 
     Args:
-        generations: Those of the secret's configured source, newest first.
+        generations: Newest first; the first one is of the secret's configured source.
         in_turn: Has no effect: no secret waits for another (I8).
     """
     del in_turn

@@ -87,19 +87,24 @@ def _retirable_ids(
     swarm: SwarmView,
 ) -> frozenset[str]:
     obsolete = frozenset(v.id for v in candidates if _is_obsolete(v, alive, target, swarm))
-    surplus = _surplus_ids([v for v in candidates if v in alive and v.id not in obsolete], target)
-    last_good = [v.id for v in alive if v.good and v in target.mirrors][:1]  # I4 comes first
-    return obsolete | surplus.difference(last_good)
+    spare = [v for v in candidates if v in alive and v.id not in obsolete]
+    return obsolete | _surplus_ids(spare, alive, target)
 
 
-def _surplus_ids(spare: Iterable[SecretVersion], target: Target) -> frozenset[str]:
-    """Return the ids of spares beyond ``MOST_SPARE``; the target and its best fallback stay.
+def _surplus_ids(
+    spare: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: Target
+) -> frozenset[str]:
+    """Return the ids of spares beyond ``MOST_SPARE``.
 
-    A pipeline's credentials are not counted, since the bridge could not replace them.
+    The target stays, and so does the newest good one, of whichever role (I4). A pipeline's
+    credentials are not counted, since the bridge could not replace them.
     """
     if not target.secret.leased:
         return frozenset()
-    ranked = sorted(spare, key=lambda v: (v != target.usable, rolled_back(v), not v.good))
+    last_good = next((v for v in target.own if v.good and v in alive), None)
+    ranked = sorted(
+        spare, key=lambda v: (v != target.usable, v != last_good, rolled_back(v), not v.good)
+    )
     return frozenset(version.id for version in ranked[MOST_SPARE:])
 
 

@@ -265,6 +265,58 @@ def test_a_secret_that_moved_back_to_its_former_role_keeps_one_credential(over: 
     assert _retired(plan) == (set() if over else {"db_v2"})
 
 
+OTHER = DatabaseRole("", "database", "other")
+
+
+def _plan_after_move(secrets, on=None, views=None, memory=Memory()):
+    """Decide for a secret that has moved from ``ROLE`` to ``OTHER``."""
+    services = [service_of("api", on) if on else service_of("api")]
+    world = leased_world(secrets, services, views, lives={OTHER: LIVES})
+    return plan_of(desired_of(secrets=[leased("api", role=OTHER)], rollout=ROLLOUT), world, memory)
+
+
+@pytest.mark.parametrize(
+    ("former", "reason"),
+    [
+        (seen(), None),
+        (seen(life(renewable=False)), None),
+        (seen(life(1000.0, 100.0, renewable=False)), Reason.FORCED_BY_EXPIRY),
+        (GONE, Reason.LEASE_VANISHED),
+    ],
+)
+def test_lease_of_a_former_role_is_replaced_after_a_rollback_to_it(former, reason):
+    """I17: the only generation of the configured role is set aside."""
+    labels = quarantine_label(By.OPERATOR, "id-api")
+    secrets = [generation_secret(1), generation_secret(2, role=OTHER, good=False, labels=labels)]
+    plan = _plan_after_move(secrets, "db_v1", {"db_v1": former}, vanished_before("db_v1"))
+    assert issued(plan).get("db") == reason
+
+
+def test_lost_lease_of_a_former_role_is_replaced_for_a_service_that_failed_on_the_new_one():
+    labels = quarantine_label(By.FAILURE, "id-api", ago=700.0)
+    secrets = [generation_secret(1), generation_secret(2, role=OTHER, labels=labels, age=800.0)]
+    assert not issued(_plan_after_move(secrets, "db_v1"))
+    assert issued(_plan_after_move(secrets, "db_v1", {"db_v1": GONE}, vanished_before("db_v1")))
+
+
+def test_former_mount_that_does_not_answer_holds_no_replacement():
+    refused = Unknown(Reason.VAULT_REFUSED, "permission denied")
+    secrets = [generation_secret(1), generation_secret(2, role=OTHER)]
+    views = {"db_v1": seen(refused, refused), "db_v2": GONE}
+    plan = _plan_after_move(secrets, "db_v1", views, vanished_before("db_v2"))
+    assert issued(plan) == {"db": Reason.LEASE_VANISHED}
+
+
+def test_good_credential_of_a_former_role_is_not_the_spare_that_goes():
+    """I4 and I14: of three that nothing uses, the one that was never tried is retired."""
+    secrets = [
+        generation_secret(1, labels=quarantine_label(By.OPERATOR, "id-api")),
+        generation_secret(2, good=False),
+        generation_secret(3, role=OTHER, good=False),
+    ]
+    assert _retired(_plan_after_move(secrets)) == {"db_v2"}
+
+
 def test_hold_on_one_secret_delays_no_other() -> None:
     """I8."""
     away = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
