@@ -899,3 +899,15 @@ def test_a_healthy_service_is_not_rolled_back_beyond_max_in_flight() -> None:
     model.restarted()
     model.time_passes(times=5)
     model.another_bridge_acts(fence=True)
+
+
+def test_a_rollback_to_a_failed_version_counts_towards_max_in_flight():
+    """I7: in the last rotation, `b` can only return to a generation that failed on `a`."""
+    model = LeasedModel()
+    settings = {"in_flight": 1, "everybody": True, "lags": False, "every": None, "verified": False}
+    model.begin(("rollback", "pause"), (3, 2), default=20.0, longest=1e5, crashes=True, **settings)
+    model.the_plain_one_is_rotated()
+    model.rolled_back_by_hand("b")
+    model.ill_during_a_rotation("a", seconds=90)
+    model.ill_during_a_rotation("b", seconds=25)
+    model.ill_during_a_rotation("b", seconds=10)

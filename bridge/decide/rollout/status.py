@@ -259,7 +259,7 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
         for version in rollout.versions:
             if version.secret not in failed:
                 rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)
-    return replace(status, phase=Phase.FAILED)
+    return replace(status, phase=Phase.FAILED, in_flight=_is_unrecorded_rollback(rollout))
 
 
 def _is_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
