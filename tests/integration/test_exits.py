@@ -29,9 +29,16 @@ def on_the_first_version(lab, script):
     )
 
 
+def tasks(lab):
+    return lab.swarm.call("GET", "/tasks", filters=json.dumps({"service": [lab.name("api")]}))
+
+
+def task_ids(lab):
+    return {task["ID"] for task in tasks(lab)}
+
+
 def exits(lab):
-    tasks = lab.swarm.call("GET", "/tasks", filters=json.dumps({"service": [lab.name("api")]}))
-    return sum(task["Status"]["State"] == "complete" for task in tasks)
+    return sum(task["Status"]["State"] == "complete" for task in tasks(lab))
 
 
 def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):
@@ -56,3 +63,23 @@ def test_a_crash_loop_without_task_history_is_found_before_the_timeout(lab):
         assert "--task-history-limit" in lab.cli("check")
         lab.vault.write(lab.mount, "key", password="poison")
         lab.start().wait_for("set_aside", docker_secret=lab.name("key_v2"))
+
+
+def test_a_crash_loop_after_the_bake_without_task_history_is_no_success(lab):
+    """Each task is up for longer than `wait` needs for an answer."""
+    (flags := lab.folder / "flags").mkdir()
+    script = 'trap "exit 0" TERM; until [ -e /flags/crash ]; do sleep 0.2; done; sleep 8; exit 3'
+    mounts = [{"Type": "bind", "Source": str(flags), "Target": "/flags"}]
+    with lab.swarm.task_history(0):
+        lab.service("api", replicas=1, command=["sh", "-c", script], Mounts=mounts)
+        lab.secret("key", {"api": {"target": "key"}})
+        lab.rotate("key")
+        enable(lab, lab.mount)
+        lab.start()
+        wait(lab, "--instance", lab.name("bridge"))
+        healthy = task_ids(lab)
+
+        (flags / "crash").touch()
+        eventually(lambda: task_ids(lab).isdisjoint(healthy))
+
+        assert "task history" in wait(lab, "--timeout", "15s", code=3)

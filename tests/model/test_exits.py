@@ -159,6 +159,20 @@ def test_a_crash_loop_without_task_history_is_found_before_the_timeout(value):
     assert blame_of(model) == By.FAILURE
 
 
+@pytest.mark.parametrize("limit", [0, 1, 2])
+def test_wait_does_not_succeed_in_a_late_crash_loop_with_a_short_task_history(limit):
+    """I16. The model checks `wait` and the marks in each cycle."""
+    model = at_rest()
+    model.swarm.keep_history(limit)
+    model.a_late_crash("db", after=10, seconds=14)
+    for _ in range(30):
+        model.time_passes(1)
+        assert not model.wait_succeeds("db", until_unused=False)
+    model.swarm.rejected.clear()
+    model.seconds_pass(130)  # the quiet minute, and the full read after it
+    assert model.wait_succeeds("db", until_unused=False)
+
+
 def test_a_drained_node_without_task_history_blames_nothing():
     model = at_rest("continue")
     model.swarm.keep_history(0)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import crashes_on, failed_lately, needed_values
+from bridge.decide.versions.use import failed_lately, may_crash_on, needed_values
 from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
@@ -40,7 +40,7 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
     needed = needed_values(newest, older, swarm, now)
     withdrawn = [version for version in older if version.unused and version.id in needed]
     free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
-    if free and crashes_on(newest, swarm, now):
+    if free and may_crash_on(newest, swarm, now):
         free = []  # another secret may be to blame, but a crash loop is no evidence (I16)
     return [_toggle_unused(version, now) for version in (*withdrawn, *free)]
 

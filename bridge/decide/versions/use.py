@@ -9,11 +9,14 @@ from collections.abc import Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.service import LATELY, MOVING, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
 
 RECOVERED = 60.0
 """Seconds without a further failure after which a crash loop is over."""
+
+_CREATED_WITHIN = 5.0
+"""Seconds after a change of a service within which the orchestrator creates its tasks."""
 
 
 def needed_values(
@@ -94,6 +97,32 @@ def crash_loop_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> It
             for task in slot:
                 if version.id in task.secret_ids and now - task.seen < RECOVERED:
                     yield task
+
+
+def may_crash_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+    """Return whether tasks crash on a version, or Swarm's task history is too short to tell."""
+    return crashes_on(version, swarm, now) or any(unexplained_tasks(version, swarm, now))
+
+
+def unexplained_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
+    """Yield the tasks, created within ``RECOVERED``, whose forgotten predecessors may have crashed.
+
+    With a task history below 3, that is all there is to see of a crash loop.
+    """
+    for service in swarm.services_by_secret.get(version.id, ()):
+        if service.reruns or service.update in MOVING:
+            continue
+        tasks = swarm.tasks_by_service.get(service.id, ())
+        changed_at = max(service.written + _CREATED_WITHIN, now - LATELY)
+        for slot in grouped((task.place, task) for task in tasks).values():
+            if any(_explains_its_slot(task, changed_at) for task in slot):
+                continue
+            yield from (task for task in slot if task.live and now - task.created < RECOVERED)
+
+
+def _explains_its_slot(task: Task, changed_at: float) -> bool:
+    """Return whether a task is as old as the service's last change, or ended without a failure."""
+    return task.created <= changed_at or not (task.live or task.failed)
 
 
 def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: float) -> bool:

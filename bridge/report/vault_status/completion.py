@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.versions.use import crashes_on, has_run_on, needed_values, same_content
+from bridge.decide.versions.use import has_run_on, may_crash_on, needed_values, same_content
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
@@ -52,7 +52,7 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
 def _is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
-    if crashes_on(version, swarm, swarm.as_of):
+    if may_crash_on(version, swarm, swarm.as_of):
         return True  # the rollout of another secret hides that from the service's condition
     return rollback or swarm.blind or version.quarantined or condition.reason in _MAY_BE_INVALID
 

@@ -6,12 +6,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge import encode
-from bridge.decide.versions.use import RECOVERED, crash_loop_tasks, recent_failures, untried_by
+from bridge.decide.versions.use import (
+    RECOVERED,
+    crash_loop_tasks,
+    recent_failures,
+    unexplained_tasks,
+    untried_by,
+)
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Kind, Service
+from bridge.model.swarm.service import LATELY, Kind, Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.report.terminal.rows import few
@@ -71,11 +77,21 @@ def of_untried(
 
 def of_crash_loop(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
     """Yield the services that have yet to stay up for long enough after a crash loop."""
-    tasks = list(crash_loop_tasks(newest, swarm, swarm.as_of))
-    if tasks:
-        names = sorted({swarm.service_by_id[task.service_id].name for task in tasks})
+    if tasks := list(crash_loop_tasks(newest, swarm, swarm.as_of)):
+        names = _service_names(tasks, swarm)
         until = timestamp(max(task.seen for task in tasks) + RECOVERED)
-        yield Obstacle(f"tasks of {few(names)} crashed repeatedly, and must stay up until {until}")
+        yield Obstacle(f"tasks of {names} crashed repeatedly, and must stay up until {until}")
+    elif tasks := list(unexplained_tasks(newest, swarm, swarm.as_of)):
+        names = _service_names(tasks, swarm)
+        until = timestamp(max(task.created for task in tasks) + RECOVERED)
+        yield Obstacle(
+            f"a new task of {names} must stay up until {until}, since Swarm's task history does"
+            " not show whether the one before it crashed"
+        )
+
+
+def _service_names(tasks: Sequence[Task], swarm: SwarmView) -> str:
+    return few(sorted({swarm.service_by_id[task.service_id].name for task in tasks}))
 
 
 def of_former(
@@ -91,9 +107,9 @@ def of_former(
         yield Obstacle(f"tasks on the node {name}, which is down, may still use it", step)
     failures = [] if complete.leased else list(recent_failures(complete, swarm, swarm.as_of))
     if failures:
-        names = sorted({swarm.service_by_id[task.service_id].name for task in failures})
+        names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + LATELY)
-        yield Obstacle(f"a task of {few(names)} has failed, so a rollback stays open until {until}")
+        yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
     if others := _other_users(former, swarm):
         text = f"{few(others)} of the same path has not moved on: `vault-bridge list` says why"
         yield Obstacle(text)

@@ -74,6 +74,32 @@ def test_former_version_is_not_unused_while_tasks_fail_on_the_newest() -> None:
         assert _noted(_plan(API, tasks=tasks, first=first)) == noted
 
 
+def _created(ago, state="running"):
+    """Return a task in the first slot; one that has ended did so long ago."""
+    desired = "running" if state == "running" else "shutdown"
+    how = {"state": state, "desired_state": desired, "created": NOW - ago, "slot": 1}
+    return task_of(API, "db_v2", number=int(ago), **how)
+
+
+@pytest.mark.parametrize(
+    ("changed_ago", "tasks", "is_marked"),
+    [
+        (900, [_created(30)], False),
+        (900, [_created(70)], True),
+        (32, [_created(30)], True),
+        (900, [_created(30), _created(200, "shutdown")], True),
+        (900, [_created(30), _created(200, "failed")], False),
+        (900, [_created(30), _created(800, "failed")], True),
+    ],
+    ids=["forgotten", "stayed-up", "scaled-up", "drained", "history-of-2", "ran-for-long"],
+)
+def test_task_whose_predecessor_is_forgotten_must_stay_up(changed_ago, tasks, is_marked):
+    """I16: without a task history, a crash loop shows only as tasks that are always new."""
+    api = replace(API, written=NOW - changed_ago)
+    assert bool(_noted(_plan(api, tasks=tasks))) == is_marked
+    assert _noted(_plan(api, tasks=tasks, first={UNUSED: "t"})) == []
+
+
 def test_unused_mark_is_written_once() -> None:
     assert _noted(_plan(API)) == [("db_v1", [UNUSED], [])]
     marked = _plan(API, first={UNUSED: "t"})
