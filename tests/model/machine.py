@@ -58,9 +58,10 @@ class Machine(Promises):
         self.ledger.update()
         super().tick()
         self.ledger.update()
+        self.failed |= self.swarm.failed
         refuted = {self.ids[name] for name in self.refuted if self.desired.verify}
-        for task in self.swarm.tasks():
-            if task["Status"]["State"] == "failed" or task["ServiceID"] in refuted:
+        for task in self.swarm.tasks() if refuted else ():
+            if task["ServiceID"] in refuted:
                 self.failed |= held_by(task)
 
     @property

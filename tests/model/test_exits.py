@@ -161,7 +161,7 @@ def test_a_crash_loop_without_task_history_is_found_before_the_timeout(value):
 
 @pytest.mark.parametrize("limit", [0, 1, 2])
 def test_wait_does_not_succeed_in_a_late_crash_loop_with_a_short_task_history(limit):
-    """I16. The model checks `wait` and the marks in each cycle."""
+    """I16."""
     model = at_rest()
     model.swarm.keep_history(limit)
     model.a_late_crash("db", after=10, seconds=14)

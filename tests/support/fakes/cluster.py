@@ -44,6 +44,7 @@ class Cluster:
         history: The number of tasks that are kept of each slot (``--task-history-limit``).
         rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: Ids of each service and Docker secret with which a process was started.
+        failed: Ids of the Docker secrets that a task had when it failed, even a forgotten one.
     """
 
     def __init__(self, store: Store, nodes: int) -> None:
@@ -59,6 +60,7 @@ class Cluster:
         self.history = 5
         self.rejected: set[str] = set()
         self.started: set[tuple[str, str]] = set()
+        self.failed: set[str] = set()
         self._since: dict[str, float] = {}
         self._secrets_on_nodes: set[tuple[str, str]] = set()
 
@@ -212,6 +214,8 @@ class Cluster:
         task["UpdatedAt"] = self._clock.text
         if error:
             task["Status"]["Err"] = error
+        if state == "failed":
+            self.failed.update(ref["SecretID"] for ref in secrets_of(task["Spec"]))
 
     def forget(self) -> None:
         """Forget ended tasks: those to be removed, and all but the latest of each slot."""

@@ -58,6 +58,7 @@ class FakeSwarm:
         asked: The kinds of the reads, in order.
         rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: The Docker secrets with which processes were started; see ``Cluster``.
+        failed: Those with which tasks have failed.
     """
 
     def __init__(self, clock: Clock, nodes: int = 1) -> None:
@@ -82,6 +83,7 @@ class FakeSwarm:
         self.workers = self._cluster.workers
         self.rejected = self._cluster.rejected
         self.started = self._cluster.started
+        self.failed = self._cluster.failed
 
     def contents(self) -> bytes:
         """Serialize all state that the bridge can read; equal bytes mean equal answers."""
