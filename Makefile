@@ -20,7 +20,7 @@ HOUSE := tests/house $(CORE)
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines chaos bench docs docs-site lock image clean
+.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines chaos bench docs docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -52,12 +52,12 @@ demo playground:
 	@$(MAKE) --silent $(PIP_STAMP)
 	@$(BIN)/python -m demo $(if $(filter playground,$@),--shell)
 
-test: $(STAMP) ## Run linters, type checks and all tests, on real servers
+test: $(STAMP) ## Run linters, type checks, unit tests, and the tests on real servers
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
 	@$(MAKE) --no-print-directory --jobs=2 all-tests types house
 
 all-tests: $(STAMP)
-	$(PYTEST) $(HOUSE:%=--ignore %)
+	$(PYTEST) $(HOUSE:%=--ignore %) --ignore tests/model
 
 unit: $(STAMP) ## Run only the tests that need no server
 	$(BIN)/python -m pytest tests/unit
@@ -82,6 +82,9 @@ house: $(STAMP) ## Check the complexity of the code, and the branch coverage of 
 	$(BIN)/python -m pytest -q tests/house
 	$(BIN)/coverage run -m pytest -q $(CORE)
 	@$(BIN)/python -m tests.house.branches
+
+test-models: $(STAMP) ## Check the invariants on fake servers, with scripted and a few random sequences of faults
+	$(PYTEST) -n auto tests/model
 
 test-delivery: recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
 	$(PYTEST) -m "delivery and not acceptance"
