@@ -133,9 +133,22 @@ class Promises(Bench):
         is_rollback = any(
             versions[i].order < left.get(versions[i].secret, ()) for i in after - before
         )
+        is_rollback |= self._undoes_a_failed_update(raw, before, after)
         if after - before and not (is_rollback and len(self.up_to_date(raw)) < replicas_of(raw)):
             others = self.in_flight.keys() - {service_id}
             assert len(others) < self.desired.rollout.max_in_flight, (service_id, others)
+
+    def _undoes_a_failed_update(
+        self, raw: Json, before: frozenset[str], after: frozenset[str]
+    ) -> bool:
+        """Return whether a service leaves a version that its tasks fail on for its previous one.
+
+        That may be the newer one, if the update was an operator's rollback.
+        """
+        previous = self.version_ids(ids(raw.get("PreviousSpec") or raw["Spec"]))
+        failed = (t for t in self.swarm.tasks([raw["ID"]]) if t["Status"]["State"] == "failed")
+        fails_on = self.version_ids(set[str]().union(*map(held_by, failed)))
+        return after - before <= previous and bool((before - after) & fails_on)
 
     def _follow_updates(self) -> None:
         if self.in_flight:
