@@ -48,7 +48,7 @@ class Claims(Machine):
 
     def a_file_is_changed(self, service_id: str, before: Json, after: Json) -> None:
         super().a_file_is_changed(service_id, before, after)
-        if ids(before) - ids(after):
+        if ids(before) - ids(after) and ids(after) - ids(before):
             self._rotated_at[service_id] = self.clock()
 
     def a_plan_is_made(self, world: World, plan: Plan) -> None:
