@@ -229,7 +229,8 @@ class LeasedModel(LeasedMachine):
             return  # I17: the tries for a crash loop become rarer, and never end
         if failures < 3 and now - failed.created >= TIMEOUT:
             return
-        expiring = [m.id for m in valid if self.certain_until(m) <= now + 2 * TIMEOUT + 1]
+        lasting = [m for m in own if m in valid or self.is_lost_unnoticed(m)]
+        expiring = [m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1]
         assert any(self._last_tries[key] < 3 for key in expiring), (failed, self.plan)
         if failures >= 3:
             self._last_tries[min(expiring, key=self._last_tries.__getitem__)] += 1
