@@ -236,9 +236,14 @@ class LeasedModel(LeasedMachine):
             self._last_tries[min(expiring, key=self._last_tries.__getitem__)] += 1
 
     def certain_until(self, version: SecretVersion) -> float:
-        """Return how long a credential can be kept; a former role may refuse the next renewal."""
+        """Return how long a credential can be kept, as far as the bridge can tell.
+
+        A deleted role renews nothing. A former role is not read, so a renewal that grants less than
+        the first TTL looks like one that has reached the maximum.
+        """
         life = self.credential(version)
-        if version.secret == "mq" and life.role != self.role_of("mq"):
+        is_former = version.secret == "mq" and life.role != self.role_of("mq")
+        if is_former and (not self.leases.has_role(life.role) or life.granted < version.leased.ttl):
             return life.ends
         return life.started + life.longest
 
