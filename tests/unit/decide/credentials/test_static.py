@@ -138,6 +138,22 @@ def test_the_idle_role_is_next_where_the_newest_is_set_aside(by: By, on: str, ro
     assert issues(planned(observed)) == [(role, True, Reason.ROTATION_ASKED)]
 
 
+def test_the_role_of_a_former_source_has_no_turn():
+    """`api` is left on the pair's first role, which has failed; `web` still has the former role."""
+    failed = password(2, "a", 100.0, good=False)
+    mark = {aside_label(): Quarantine(By.FAILURE, timestamp(NOW - 50), "").write()}
+    secrets = password(1, "old", DAY, source="alone"), replace(failed, labels=failed.labels | mark)
+    ages = {PAIR: {"a": 100.0, "b": DAY}, ALONE: {"old": DAY}}
+    documents = {
+        source: StaticDocument({r: StaticRole(timestamp(NOW - s), YEAR) for r, s in roles.items()})
+        for source, roles in ages.items()
+    }
+    services = [service_of("api", "db_v2"), service_of("web", "db_v1")]
+    requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=2)}
+    observed = world_of(documents, secrets, services, wishes=requests)
+    assert issues(planned(observed)) == [("b", True, Reason.ROTATION_ASKED)]
+
+
 def test_the_good_password_stays_where_a_service_was_deployed_with_a_bad_one() -> None:
     secrets = password(1, "a", 3 * DAY), password(2, "b", 2 * DAY, good=False)
     observed = world(
