@@ -1,0 +1,27 @@
+"""The causes for which ``precheck`` does not watch a credential in use."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+
+class Unchecked(StrEnum):
+    """Why nobody would notice that the database refuses a credential which has a ``precheck``."""
+
+    NO_PASSWORD = "NoPassword"  # noqa: S105 - no password
+    INCONCLUSIVE = "Inconclusive"
+    NO_BRIDGE = "NoBridge"
+
+    @property
+    def message(self) -> str:
+        """The cause as a clause for people."""
+        return f"its credential is unchecked: {_MESSAGES[self]}"
+
+
+_MESSAGES = {
+    Unchecked.NO_PASSWORD: "`precheck` has no password for it, since it was issued before the"
+    " leading bridge started or before `precheck` was set",
+    Unchecked.INCONCLUSIVE: "the database has neither accepted nor refused the last login of"
+    " `precheck`",
+    Unchecked.NO_BRIDGE: "only a running bridge repeats `precheck`",
+}
