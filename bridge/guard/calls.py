@@ -15,12 +15,12 @@ from bridge import __version__
 from bridge.guard import shown
 from bridge.guard.engine import Engine
 from bridge.guard.refusals import EngineError, Outdated, Refused, Rule
-from bridge.guard.requests import field, labels_in, references_in
+from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
 from bridge.guard.rules import Rules, new_baselines
 from bridge.guard.shown import Json, bridge_labels, only
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
-from bridge.model.swarm.service import Reference
+from bridge.model.swarm.service import STACK, Reference
 from bridge.model.versions.labels import INSTANCE, WOKEN
 
 _ID = re.compile("[a-z0-9]{25}")
@@ -121,10 +121,12 @@ class _Call:
             spec = raw["Spec"] | {"Data": data}
             self.engine.call("POST", f"/secrets/{present.id}/update", spec, version=0)
             return
-        labels = labels_in(self.body)
+        labels = labels_in(self.body, present.labels.get(STACK))
         self._must_be_current(raw)
         self.rules.check_labels(present, labels)
         self._check_records(present, labels)
+        if STACK in present.labels and STACK not in field(self.body, dict, "Labels"):
+            del raw["Spec"]["Labels"][STACK]  # or `docker stack rm` would remove the secret
         self._write_labels("secrets", raw, labels)
 
     def _check_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
@@ -182,7 +184,11 @@ class _Call:
                 raise EngineError(HTTPStatus.NOT_FOUND, "secret not found")
         for name in self.rules.moved_secrets(raw, after, docker_secrets):
             docker_secrets |= self._secrets_of(name)
-        self.rules.check_update(raw, after, woken, docker_secrets)
+        to_zero = count_in(self.body) == 0 and count_in(spec) != 0
+        self.rules.check_update(raw, after, woken, docker_secrets, to_zero=to_zero)
+        if to_zero:
+            (mode,) = spec["Mode"]
+            spec["Mode"][mode][COUNTS[mode]] = 0
         if after != before:
             container = spec["TaskTemplate"]["ContainerSpec"]
             as_read = dict(zip(before, container.get("Secrets") or (), strict=True))

@@ -5,10 +5,13 @@ from __future__ import annotations
 from typing import Any, TypeVar
 
 from bridge.guard.refusals import Refused, Rule
-from bridge.model.swarm.service import Reference
+from bridge.model.swarm.service import STACK, Reference
 from bridge.model.versions.labels import PREFIX
 
 _T = TypeVar("_T")
+
+COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "MaxConcurrent"}
+"""The key of a service's count, by its mode. The global modes have none."""
 
 
 def field(body: object, kind: type[_T], *keys: str) -> _T:
@@ -25,9 +28,15 @@ def field(body: object, kind: type[_T], *keys: str) -> _T:
     return value
 
 
-def labels_in(body: object) -> dict[str, str]:
-    """Return the labels for a Docker secret or config."""
-    labels = field(body, dict, "Labels")
+def labels_in(body: object, stack: str | None = None) -> dict[str, str]:
+    """Return the bridges' labels for a Docker secret or config.
+
+    Args:
+        stack: The stack that the object belongs to. The body may repeat that label.
+    """
+    labels = dict(field(body, dict, "Labels"))
+    if stack is not None and labels.get(STACK) == stack:
+        del labels[STACK]
     if not all(isinstance(value, str) for value in labels.values()):
         raise Refused(Rule.BODY, "labels must be texts")
     if not all(key.startswith(PREFIX) for key in labels):
@@ -50,3 +59,11 @@ def reference_in(raw: object) -> Reference:
 def references_in(spec: object) -> list[Reference]:
     """Return the references of a service's spec."""
     return list(map(reference_in, field(spec, list, "TaskTemplate", "ContainerSpec", "Secrets")))
+
+
+def count_in(spec: object) -> int | None:
+    """Return how many tasks a spec runs at a time; None if it gives no count."""
+    for mode, key in COUNTS.items():
+        if field(spec, dict, "Mode", mode).get(key) is not None:
+            return field(spec, int, "Mode", mode, key)
+    return None

@@ -13,7 +13,7 @@ from typing import Any
 
 from bridge.decide.versions.adoption import never_adopted
 from bridge.guard.refusals import Outdated, Refused, Rule
-from bridge.guard.requests import reference_in, references_in
+from bridge.guard.requests import count_in, reference_in, references_in
 from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
 from bridge.model.cycle.leadership import lease_config_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
@@ -174,19 +174,31 @@ class Rules:
         return self._secrets_in(changed, docker_secrets)
 
     def check_update(
-        self, service: Json, after: list[Reference], woken: str, docker_secrets: DockerSecrets
+        self,
+        service: Json,
+        after: list[Reference],
+        woken: str,
+        docker_secrets: DockerSecrets,
+        *,
+        to_zero: bool = False,
     ) -> None:
         """Allow an update of a service's references, or of its label ``woken``.
 
         Args:
             woken: The label's new value; empty if it stays.
             docker_secrets: Those that both specs and ``after`` name, and all of ``moved_secrets``.
+            to_zero: Whether the update also sets the service's count to 0.
         """
         spec = service["Spec"]
         name, before = spec["Name"], references_in(spec)
-        is_job = not {"ReplicatedJob", "GlobalJob"}.isdisjoint(spec.get("Mode") or ())
-        if is_job or GUARD in (spec.get("Labels") or ()):
-            raise Refused(Rule.SERVICE, f"{name} is a job or a guard")
+        if GUARD in (spec.get("Labels") or ()):
+            raise Refused(Rule.SERVICE, f"{name} is a guard")
+        if _is_job(spec) and not to_zero and count_in(spec) != 0:
+            raise Refused(Rule.SERVICE, f"{name} is a job, which the update would run again")
+        if to_zero and not _can_finish(spec):
+            raise Refused(Rule.SERVICE, f"{name} is no replicated job, so its count is fixed")
+        if (to_zero or _is_job(spec)) and set(after) == set(before):
+            raise Refused(Rule.SERVICE, f"the job {name} is updated only with a reference")
         if after == before and not woken:
             raise Refused(Rule.SERVICE, f"the update of {name} changes no reference")
         if len(woken) > MAX_WOKEN:
@@ -256,6 +268,17 @@ def new_baselines(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
         if record.before
         and (service_id not in before or before[service_id].before != record.before)
     }
+
+
+def _is_job(spec: Json) -> bool:
+    return not {"ReplicatedJob", "GlobalJob"}.isdisjoint(spec.get("Mode") or ())
+
+
+def _can_finish(spec: Json) -> bool:
+    """Return whether a service has a count, and leaves a task alone that has run to its end."""
+    mode = spec.get("Mode") or ()
+    restart = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition")
+    return "ReplicatedJob" in mode or ("Replicated" in mode and restart in ("none", "on-failure"))
 
 
 def _may_be_called(secret: DesiredSecret, new: DockerSecret) -> bool:

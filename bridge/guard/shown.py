@@ -37,7 +37,7 @@ def _whole(*keys: str) -> Json:
     return dict.fromkeys(keys, True)
 
 
-def _service_labels(labels: Mapping[str, str]) -> dict[str, str]:
+def _with_stack(labels: Mapping[str, str]) -> dict[str, str]:
     return bridge_labels(labels) | ({STACK: labels[STACK]} if STACK in labels else {})
 
 
@@ -68,11 +68,11 @@ TASK = _OBJECT | {
         "ContainerStatus": _whole("ContainerID", "ExitCode"),
     },
 }
-_SECRET = _OBJECT | {"Spec": {"Name": True, "Labels": bridge_labels, "Templating": _whole("Name")}}
+_SECRET = _OBJECT | {"Spec": {"Name": True, "Labels": _with_stack, "Templating": _whole("Name")}}
 _SERVICE = _OBJECT | {
     "Spec": {
         **_whole("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
-        "Labels": _service_labels,
+        "Labels": _with_stack,
         "TaskTemplate": {
             "RestartPolicy": True,
             "ContainerSpec": {"Secrets": True, "Healthcheck": {"Test": _has_test}},

@@ -17,6 +17,7 @@ from bridge.guard.server import MAX_BODY
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.reasons import Reason
 from bridge.model.swarm.engine_rights import config_filters
+from bridge.model.swarm.service import STACK
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.servers.swarm import Swarm
 from tests.support.guarded_swarm import API, DATA, PREFIX, GuardedSwarm
@@ -72,6 +73,64 @@ def test_references_change_only_as_configured(lab: Lab) -> None:
     for service, rule in (("denied", "service"), ("granted", "")):
         body = {"Labels": {f"{PREFIX}woken": "1"}}
         assert _rule(swarm, swarm.write("services", service, body)) == rule
+
+
+def test_a_count_changes_only_to_zero_for_a_job_and_with_its_references(lab: Lab) -> None:
+    swarm = GuardedSwarm(lab)
+    old, new, spare = (swarm.reference(name, "mine") for name in ("db_v1", "db_v2", "spare"))
+
+    def replicas(count: int) -> dict[str, Any]:
+        return {"Replicated": {"Replicas": count}}
+
+    def job(count: int, completions: int = 3) -> dict[str, Any]:
+        return {"ReplicatedJob": {"MaxConcurrent": count, "TotalCompletions": completions}}
+
+    swarm.add_unplaced("none", replicas(2), "none", old)
+    swarm.add_unplaced("on-failure", replicas(2), "on-failure", old)
+    swarm.add_unplaced("server", replicas(2), "any", old)
+    swarm.add_unplaced("counted", job(2), "none", old)
+    swarm.add_unplaced("everywhere", {"Global": {}}, "none", old)
+    for name, reference, mode, rule, result in (
+        ("server", new, replicas(0), "service", replicas(2)),
+        ("everywhere", new, replicas(0), "service", {"Global": {}}),
+        ("job", old, job(0), "service", {"GlobalJob": {}}),
+        ("none", old, replicas(0), "service", replicas(2)),
+        ("none", spare, replicas(0), "references", replicas(2)),
+        ("none", new, replicas(1), "", replicas(2)),
+        ("none", old, replicas(0), "", replicas(0)),
+        ("none", new, replicas(2), "", replicas(0)),
+        ("on-failure", new, replicas(0), "", replicas(0)),
+        ("counted", new, job(2), "service", job(2)),
+        ("counted", old, job(0), "service", job(2)),
+        ("counted", new, job(0, completions=9), "", job(0)),
+        ("counted", new, job(0), "service", job(0)),
+        ("counted", old, job(0), "", job(0)),
+    ):
+        body = {
+            "Labels": {f"{PREFIX}woken": lab.canary()},
+            "TaskTemplate": {"ContainerSpec": {"Secrets": [reference]}},
+            "Mode": mode,
+        }
+        assert _rule(swarm, swarm.write("services", name, body)) == rule, (name, mode)
+        assert lab.swarm.service(lab.name(name))["Spec"]["Mode"] == result, (name, mode)
+
+
+def test_an_own_secret_may_leave_its_stack_and_join_none(lab: Lab) -> None:
+    swarm = GuardedSwarm(lab)
+    own, shop = swarm.labels("db", adopted="x"), {STACK: "shop"}
+    for name in ("db_v5", "theirs"):
+        swarm.ids[name] = lab.swarm.create_secret(lab.name(name), b"x", shop | {"team": "x"})
+    shown = swarm.guard.send("GET", f"{API}/secrets/{swarm.ids['db_v5']}")[1]
+    assert shown["Spec"]["Labels"] == shop
+    for name, wanted, rule, result in (
+        ("theirs", {}, "owner", shop),
+        ("db_v5", own | {STACK: "other"}, "labels", shop),
+        ("db_v5", own | shop, "", own | shop),
+        ("db_v5", own, "", own),
+        ("db_v5", own | shop, "labels", own),
+    ):
+        assert _rule(swarm, swarm.write("secrets", name, {"Labels": wanted})) == rule, wanted
+        assert lab.swarm.secret(lab.name(name))["Spec"]["Labels"] == result | {"team": "x"}
 
 
 def test_a_record_restores_only_what_the_service_had(lab: Lab) -> None:

@@ -7,8 +7,9 @@ from contextlib import contextmanager, suppress
 
 from bridge.errors import NotFound
 from bridge.guard.refusals import Outdated, Refused
-from bridge.guard.requests import references_in
+from bridge.guard.requests import count_in, references_in
 from bridge.guard.rules import Rules, new_baselines
+from bridge.guard.shown import bridge_labels
 from bridge.model.configuration.desired import Desired
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
@@ -44,7 +45,7 @@ class GuardedWrites:
             raw = self._swarm.stored_secrets().get(secret_id)
             if raw and raw["Version"]["Index"] == index:
                 present = _docker_secret(raw)
-                self._rules.check_labels(present, labels)
+                self._rules.check_labels(present, bridge_labels(labels))
                 for service_id, record in new_baselines(present.labels, labels).items():
                     service = self._swarm.service(service_id)
                     self._rules.check_record(labels[SECRET], record, service, self._secrets())
@@ -64,7 +65,9 @@ class GuardedWrites:
                 old, new = (
                     (each.get("Labels") or {}).get(WOKEN, "") for each in (raw["Spec"], spec)
                 )
-                self._rules.check_update(raw, after, "" if new == old else new, secrets)
+                to_zero = count_in(spec) == 0 and count_in(raw["Spec"]) != 0
+                woken = "" if new == old else new
+                self._rules.check_update(raw, after, woken, secrets, to_zero=to_zero)
         self._swarm.update_service(service_id, index, spec)
 
     def _secrets(self) -> dict[str, DockerSecret]:

@@ -112,6 +112,16 @@ class GuardedSwarm:
         del job["UpdateConfig"], job["RollbackConfig"]
         return ids | {"job": lab.swarm.call("POST", "/services/create", job)["ID"]}
 
+    def add_unplaced(self, name: str, mode: Json, restart: str, reference: Json) -> None:
+        """Add a service that is not listed, and whose tasks no node takes."""
+        template = {
+            "ContainerSpec": {"Image": "none:local", "Secrets": [reference]},
+            "Placement": {"Constraints": ["node.hostname==none"]},
+            "RestartPolicy": {"Condition": restart},
+        }
+        spec = {"Name": self.lab.name(name), "Mode": mode, "TaskTemplate": template}
+        self.ids[name] = self.lab.swarm.call("POST", "/services/create", spec)["ID"]
+
     def contents(self) -> dict[str, dict[str, Json]]:
         """Return this test's services, secrets and configs as the engine has them, by id."""
         return {
