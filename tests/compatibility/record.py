@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from tests.compatibility.story import (
+    WITHOUT_ALIASES,
     WITHOUT_LAYOUT_2,
     document_keys,
     json_keys,
@@ -81,6 +82,9 @@ def test_record(lab, leased_database, tmp_path_factory):
         status = _status_in_vault(lab, database, release)
         (folder / "vault.json").write_text(json.dumps(status, indent=1) + "\n")
         keys |= document_keys(status["documents"])
+    if commit not in WITHOUT_ALIASES:
+        parameters = release.python(HERE / "parameters.py", folder / "importable.txt")
+        (folder / "parameters.txt").write_text(parameters)
     (folder / "json-keys.txt").write_text("\n".join(sorted(keys)) + "\n")
 
     for file in folder.iterdir():

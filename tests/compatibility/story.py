@@ -8,6 +8,9 @@ from tests.support.authority import Authority
 WITHOUT_LAYOUT_2 = ("bc1d07f", "522fd98")
 """The releases before `files`, `pki`, `leased`, `wait` and the status in Vault."""
 
+WITHOUT_ALIASES = (*WITHOUT_LAYOUT_2, "bbce4c0")
+"""The releases before aliases, `list` and the requests in Vault."""
+
 
 def json_keys(lab, database, run, *, release=None):
     """Play the story, and return the keys of all JSON that was printed or written to Vault.
