@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.records import REASONS, changed_at, closed_at
 from bridge.decide.rollout.rollback import undo_advice
@@ -166,6 +168,9 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         _report_failed_rollback(rollout, binding)
     elif mark.by != By.OPERATOR:
         rollout.report(name, State.DEGRADED, REASONS[mark.by], message)
+        if mark.by in FAILURES and service_id in newest.asides:
+            error = cause_of_failure(mark.why) if _is_back(rollout, binding, newest) else ""
+            rollout.conditions[name] = replace(rollout.conditions[name], is_named=True, error=error)
     elif condition.state != State.DEGRADED and not rollout.service.torn:
         rollout.hold(binding.held(Reason.SET_ASIDE, message))
         _report_failed_rollback(rollout, binding)
@@ -175,6 +180,17 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         if condition.reason == Reason.SERVICE_UNHEALTHY:
             text = f"{condition.message}; {message}; {undo_advice(target, service_id)}"
             rollout.report(name, State.DEGRADED, condition.reason, text)
+
+
+def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
+    """Return whether a service has left a failed version, and has all its tasks again."""
+    if binding.current in (None, failed) or rollout.status.lacks_tasks:
+        return False
+    return not _has_task_on(rollout, failed)
+
+
+def _has_task_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    return any(task.live and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
 def _failure_message(
@@ -194,7 +210,7 @@ def _failure_message(
     former = f"v{current.identity.version}"
     if not 0 < current.identity.version < failed.identity.version:
         former = current.docker_name  # it was adopted, or the path has counted from 1 again
-    if any(task.live and failed.id in task.secret_ids for task in rollout.observed.tasks):
+    if _has_task_on(rollout, failed):
         return f"{text} It is not yet back on {former}."
     if not place:
         return f"{text} The service is on {former}."

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.rollout import Phase
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.source import Ending
 
@@ -20,6 +21,8 @@ class Hold:
         until: Earliest time at which the hold lifts, seconds since the epoch; None if unknown.
         waits: Whether the hold lifts by itself, as when a service waits for its turn. Otherwise an
             operator has to act.
+        cause: The reason that this hold only follows from, such as a pause behind an expiry.
+        version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
     """
 
     secret: str
@@ -28,6 +31,8 @@ class Hold:
     service: str = ""
     until: float | None = None
     waits: bool = False
+    cause: Reason | None = None
+    version_id: str = ""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -42,6 +47,8 @@ class ServiceCondition:
             never rolled.
         asked_by: Origin of the mapping: the configuration, a label or a reference.
         phase: Phase of its rollout, across all its secrets; None if the bridge does not track it.
+        is_named: Whether the message names the service already.
+        error: The cause of a failure alone, once the service is back on its former version.
     """
 
     name: str
@@ -53,11 +60,13 @@ class ServiceCondition:
     changed: float | None = None
     asked_by: AskedBy = AskedBy.FILE
     phase: Phase | None = None
+    is_named: bool = False
+    error: str = ""
 
     @property
     def message_with_name(self) -> str:
         """The message for a place that does not name the service; empty if there is none."""
-        if not self.message or f" failed on {self.name}: " in self.message:
+        if not self.message or self.is_named:
             return self.message
         return f"{self.name}: {self.message}"
 
@@ -87,6 +96,7 @@ class LeaseCondition:
             the time of Vault's own next rotation.
         serial: Serial number, if the credential is a certificate. ``lease_ends`` is then its
             expiry.
+        by_expiry: Whether the next step is due because ``hard_end`` is near; None if unknown.
     """
 
     version: int
@@ -100,6 +110,7 @@ class LeaseCondition:
     user: str = ""
     static: bool = False
     serial: str = ""
+    by_expiry: bool | None = None
 
     @property
     def ends(self) -> float | None:
@@ -108,15 +119,34 @@ class LeaseCondition:
 
     @property
     def expires(self) -> float | None:
-        """When the credential expires if nothing is renewed: a lease ends with its token."""
-        if self.lease_ends is None or self.custody_ends is None:
+        """When the credential expires if nothing is renewed.
+
+        A lease ends with its token, and a certificate with its chain.
+        """
+        limit = self.hard_end if self.serial else self.custody_ends
+        if self.lease_ends is None or limit is None:
             return self.lease_ends
-        return min(self.lease_ends, self.custody_ends)
+        return min(self.lease_ends, limit)
 
     @property
     def ending(self) -> Ending:
         """The way the credential becomes invalid: by its lease, a rotation or a fixed expiry."""
         return Ending.ROTATION if self.static else Ending.EXPIRY if self.serial else Ending.LEASE
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Unrevoked:
+    """A retired credential that may still work, because its revocation fails.
+
+    Attributes:
+        user, serial: The database user, or the certificate's serial number; empty if unknown.
+        lease: The lease id, once the lease has expired; else empty, since the id would renew it.
+    """
+
+    version: int
+    user: str = ""
+    serial: str = ""
+    lease: str = field(default="", repr=False)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -139,6 +169,13 @@ class Condition:
         changed: When a version was last mirrored, rolled, marked or found good, seconds since the
             epoch; None if nothing is mirrored.
         kind: Source type, see ``DesiredSecret.kind``.
+        unchecked: Why ``precheck`` does not watch the credential in use; None if it does, or if the
+            secret has none.
+        cause: The innermost cause, if ``reason`` only follows from it or hides it.
+        lost: Whether a service has a credential that no longer works.
+        deadline: When the credential in use expires, if its replacement is held up.
+        pause: The name under which the secret is paused; empty if all are, None if it is not.
+        futile: The commands that would be refused now, or would change nothing.
     """
 
     name: str
@@ -157,6 +194,18 @@ class Condition:
     rotation: str = ""
     changed: float | None = None
     kind: str = ""
+    unchecked: Unchecked | None = None
+    cause: Reason | None = None
+    lost: bool = False
+    deadline: float | None = None
+    unrevoked: tuple[Unrevoked, ...] = ()
+    pause: str | None = None
+    futile: frozenset[str] = frozenset()
+
+    @property
+    def innermost(self) -> Reason:
+        """The reason from which the next step follows."""
+        return self.cause or self.reason
 
     @property
     def running_lease(self) -> LeaseCondition | None:
