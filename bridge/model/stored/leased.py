@@ -33,6 +33,7 @@ from bridge.model.versions.labels import (
     EXPIRES,
     ISSUER,
     LEASE,
+    REQUESTS_AFTER,
     RETIRING,
     ROLE,
     SERIAL,
@@ -74,6 +75,8 @@ class Leased:
             empty without any.
         crashes: The number of consecutive generations that were issued because tasks crashed on
             the one before, including this one.
+        requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
+            it answers, RFC 3339; empty if that path was not read when it was mirrored.
     """
 
     role: str
@@ -93,6 +96,7 @@ class Leased:
     unrevocable: str = ""
     dead: str = ""
     crashes: int = 0
+    requests_after: str = ""
 
     @property
     def is_tracked(self) -> bool:
@@ -130,6 +134,7 @@ class Leased:
             unrevocable=labels.get(UNREVOCABLE, ""),
             dead=labels.get(DEAD, ""),
             crashes=int(crashes) if crashes.isdecimal() else 0,
+            requests_after=labels.get(REQUESTS_AFTER, ""),
         )
 
 
