@@ -43,6 +43,8 @@ def is_new_revocation(generation: Generation, newest: SecretVersion, context: Co
         return False
     if has_expired(generation.mirror, context):
         return False  # nobody revoked a lease that merely expired, as in an outage of Vault
+    if generation.hard_end is not None and generation.hard_end <= context.now:
+        return False  # nor a static password that Vault rotated at the end of its period
     # A replacement that failed has counted the loss already.
     known_then = generation.mirror.leased.vanished if generation.mirror.leased else ()
     known_now = newest.leased.vanished if newest.leased else ()
