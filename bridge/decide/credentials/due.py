@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
@@ -34,12 +35,14 @@ class Due:
         open: Whether the previous rotation is unfinished, so that the next one must wait.
         forced_at: The time from which it is issued regardless, since the one in use expires soon.
         why: The cause, as text for operators.
+        by_expiry: Whether that cause is the maximum expiry of the one in use.
     """
 
     at: float | None
     open: bool
     forced_at: float | None
     why: str
+    by_expiry: bool = False
 
     def has_come(self, now: float) -> bool:
         """Return whether the due time has passed, ignoring windows and open rotations."""
@@ -107,7 +110,7 @@ def _due_by_rules(target: Target, generations: Sequence[Generation], context: Co
     if rolled_back(generations[0].mirror):
         reasons = []
     at, why = min(reasons, default=(None, expiry_reason))
-    return Due(at, is_open, forced_at, why)
+    return Due(at, is_open, forced_at, why, by_expiry=why == expiry_reason)
 
 
 def asks_again(target: Target, newest: SecretVersion, due: Due, vault: VaultView) -> bool:
@@ -138,11 +141,15 @@ def rotation_request(path: Source, document: KvDocument, newest: SecretVersion) 
 def _requests_count_from(version: SecretVersion) -> float:
     """Return the time, on Vault's clock, after which a request is for this one's successor.
 
-    A static password may be much older than its Docker secret; then the later date counts.
+    A static password may be much older than its Docker secret, so a label names the last request
+    that it answers. Only without that label does the engine's date of the Docker secret count.
     """
     created = instant(version.identity.created) / 1e9
     if version.identity.source.ending != Ending.ROTATION:
         return created  # it is issued when it is mirrored; the engine's clock may differ
+    if version.leased and version.leased.requests_after:
+        with suppress(ValueError):
+            return max(created, instant(version.leased.requests_after) / 1e9)
     return version.created if version.created - created > A_WHILE else created
 
 

@@ -249,7 +249,13 @@ def _refused_revocations(decision: Decision, context: Context) -> list[Hold]:
         backoff = context.memory.backoffs.get(action_key(action))
         if backoff and not backoff.passes:
             message = f"{action.summary}: {backoff.message}"
-            hold = Hold(secret=action.secret, reason=Reason.REVOCATION_FAILED, message=message)
+            hold = Hold(
+                secret=action.secret,
+                reason=Reason.REVOCATION_FAILED,
+                message=message,
+                cause=backoff.reason,
+                version_id=action.secret_id,
+            )
             holds.append(hold)
     return holds
 

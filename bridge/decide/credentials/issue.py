@@ -20,10 +20,11 @@ from bridge.model.versions.documents import (
     NEVER_ROTATED,
     Document,
     IssuerDocument,
+    KvDocument,
     StaticDocument,
     Unreadable,
 )
-from bridge.model.versions.labels import CRASHES, SHAPE, TRIES, VANISHED
+from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
 
 VANISHED_WITHIN = 3600.0
 """Seconds for which a vanished lease counts towards ``MOST_VANISHED``."""
@@ -73,6 +74,8 @@ def mint(
         role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
     labels |= _requester_labels(target, newest, reason, context)
+    if isinstance(document, StaticDocument) and (written := _last_request(target, context)):
+        labels[REQUESTS_AFTER] = written
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
@@ -134,6 +137,18 @@ def _is_abandoned(version: SecretVersion, context: Context) -> bool:
     """Return whether a generation failed, or is quarantined and all services have left it."""
     unused = version.id not in context.swarm.services_by_secret
     return failed(version) or (version.quarantined and unused)
+
+
+def _last_request(target: Target, context: Context) -> str | None:
+    """Return Vault's time of the last write to ``rotate_on``; None if that is unknown."""
+    path = target.secret.lease.rotate_on
+    document = context.vault.paths.get(path) if path else None
+    if isinstance(document, KvDocument):
+        current = document.versions.get(document.current)
+        return current.created if current else timestamp(0)
+    if isinstance(document, Unreadable) and document.reason == Reason.PATH_MISSING:
+        return timestamp(0)
+    return None
 
 
 def _requester_labels(

@@ -160,6 +160,7 @@ def _condition(generation: Generation, need: Need) -> LeaseCondition:
         next=need.following,
         next_at=need.at,
         because=need.why,
+        by_expiry=need.by_expiry,
         role=leased.role if leased else "",
         user=leased.user if leased else "",
         static=generation.mirror.identity.source.ending == Ending.ROTATION,
@@ -194,9 +195,8 @@ def _keep(
         if issue_reason:
             return Need("a new generation is made", why=issue_reason, decision=decision)
         if due.at is not None and not due.open:
-            return replace(
-                _next_rotation(generation, due, due.at, context), why=due.why, decision=decision
-            )
+            rotation = _next_rotation(generation, due, due.at, context)
+            return replace(rotation, why=due.why, by_expiry=due.by_expiry, decision=decision)
     if ending == Ending.ROTATION:
         return Need("nothing, its password stays valid", decision=decision)
     if generation.lease and not generation.lease.renewable:

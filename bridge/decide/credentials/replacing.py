@@ -168,7 +168,8 @@ def _pause_hold(
         reason, problem = Reason.PAUSED, f"the credential is to be replaced ({due.why})"
     else:
         return None
-    return Hold(secret=name, reason=reason, message=f"{pause.text}, and {problem}; {remedy}")
+    message = f"{pause.text}, and {problem}; {remedy}"
+    return Hold(secret=name, reason=reason, message=message, cause=Reason.PAUSED)
 
 
 def _is_forced(due: Due, now: float) -> bool:

@@ -336,12 +336,14 @@ class Need:
         at: Its time, seconds since the epoch; None if unknown.
         why: Its cause, as text for operators.
         decision: The actions of this cycle, and the times to decide again.
+        by_expiry: Whether its cause is the generation's maximum expiry.
     """
 
     following: str
     at: float | None = None
     why: str = ""
     decision: Decision = NOTHING
+    by_expiry: bool = False
 
 
 def tending(
