@@ -19,7 +19,7 @@ from bridge.decide.versions.target import Target, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, SecondLook
-from bridge.model.reasons import Reason
+from bridge.model.reasons import VAULT_AWAY, Reason
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, Unread
@@ -198,9 +198,11 @@ def many_missing(targets: Iterable[Target]) -> Hold | None:
 
 def second_look_of(target: Target, memory: Memory, vault: VaultView) -> SecondLook | None:
     """Return the first miss of a mirrored secret in Vault; None if it is not missing."""
+    earlier = memory.second_looks.get(target.secret.name)
+    if target.hold and target.hold.reason in VAULT_AWAY:
+        return earlier  # an outage does not bring the path back
     if target.hold is None or target.hold.reason not in _DOUBTFUL or not target.mirrors:
         return None
-    earlier = memory.second_looks.get(target.secret.name)
     same = earlier and earlier.reason == target.hold.reason
     return earlier if same else SecondLook(target.hold.reason, vault.asked_at(target.secret.source))
 
@@ -212,6 +214,8 @@ def with_second_look(target: Target, memory: Memory, vault: VaultView) -> Target
     """
     confirmation = second_look_of(target, memory, vault)
     if confirmation is None or target.hold is None or vault.inferred:
+        return target
+    if target.hold.reason in VAULT_AWAY:
         return target
     if confirmation.as_of < vault.asked_at(target.secret.source):
         return target

@@ -169,6 +169,7 @@ def find_target(
     else:
         number, current = secret.source.current(document, now)
     deletions = _deletions((*versions, *others), world.vault, now)
+    deletions = _missed_before_outage(secret, versions, world.vault, memory, now) | deletions
     target = Target(
         secret=secret,
         mirrors=tuple(versions),
@@ -194,6 +195,26 @@ def _deletions(
     versions: Iterable[SecretVersion], vault: VaultView, now: float
 ) -> dict[str, Deletion]:
     return {v.id: deletion for v in versions if (deletion := _deletion(v, vault, now))}
+
+
+def _missed_before_outage(
+    secret: DesiredSecret,
+    versions: Iterable[SecretVersion],
+    vault: VaultView,
+    memory: Memory,
+    now: float,
+) -> dict[str, Deletion]:
+    """Return the deletions by the last answer before an outage, if that missed the path.
+
+    No label has them if the outage came before the second read, or while many paths were missing.
+    """
+    miss = memory.second_looks.get(secret.name)
+    document = vault.at(secret.source)
+    if miss is None or not (isinstance(document, Unreadable) and document.away):
+        return {}
+    last_answer = Unreadable(miss.reason, "")
+    deletions = {v.id: secret.source.deletion_of(last_answer, v.identity, now) for v in versions}
+    return {version_id: deletion for version_id, deletion in deletions.items() if deletion}
 
 
 def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
