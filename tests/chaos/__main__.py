@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.chaos import judge, layout, report
+from tests.chaos import guards, judge, layout, report
 from tests.chaos.faults import Saboteur
 from tests.chaos.judge import Violation
 from tests.chaos.record import Record
 from tests.chaos.scene import Scene
-from tests.chaos.schedule import Fault, draw
+from tests.chaos.schedule import Fault, Kind, draw
 from tests.chaos.watcher import STATUS, VAULT, Watcher
 from tests.support.lab import ROOT
 from tests.support.processes import PATIENCE
@@ -73,6 +73,9 @@ def run(scene: Scene, faults: list[Fault], folder: Path) -> list[Violation]:
     violations += [violation for violation in remaining if violation.message not in reported]
     violations += [*judge.refused_logins(record), *judge.false_claims(record)]
     report.keep_evidence(scene, record, folder)
+    if scene.guards:
+        violations += scene.guards.refusals()
+        scene.guards.keep_logs(folder)
     if violations:
         report.print_violations(scene, record, violations, folder)
     report.print_figures(record, times, violations)
@@ -84,10 +87,15 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--duration", type=int, default=900, help="seconds of faults")
     parser.add_argument("--dry-run", action="store_true", help="only print the schedule")
+    parser.add_argument("--guard", action="store_true", help="put the bridges behind guards")
     arguments = parser.parse_args()
     if arguments.duration < 15:
         parser.error("--duration must be at least 15 seconds")
     faults = draw(arguments.seed, arguments.duration)
+    if arguments.guard:
+        kills = guards.kills(arguments.seed, arguments.duration)
+        faults += [Fault(at, Kind.KILL_GUARD, lasts=lasts) for at, lasts in kills]
+        faults.sort(key=lambda fault: fault.at)
     print(f"Seed {arguments.seed}: {len(faults)} faults in {arguments.duration} s", flush=True)
     if arguments.dry_run:
         for fault in faults:
@@ -97,7 +105,7 @@ def main() -> int:
         parser.error(f"the servers cannot run here: {'; '.join(problems)}")
     with ExitStack() as cleanup:
         folder = ROOT / "build" / "chaos" / f"seed-{arguments.seed}-{arguments.duration}s"
-        return 1 if run(Scene(cleanup), faults, folder) else 0
+        return 1 if run(Scene(cleanup, guarded=arguments.guard), faults, folder) else 0
 
 
 if __name__ == "__main__":

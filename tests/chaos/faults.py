@@ -55,6 +55,7 @@ class Saboteur:
             Kind.BAD_ROLE: self._bad_role,
             Kind.DEPLOY: self._deploy,
             Kind.KILL_LEADER: self._kill_leader,
+            Kind.KILL_GUARD: self._kill_guard,
             Kind.CUT_OFF: self._lose_quorum,
             Kind.POWER_OFF: self._lose_quorum,
             Kind.SEAL: self._seal,
@@ -94,6 +95,13 @@ class Saboteur:
             bridges[manager].kill()
             yield f"on {manager}"
             self._scene.start_bridge(manager)
+
+    def _kill_guard(self, _: Fault) -> Phases:
+        bridges, guards = self._scene.bridges, self._scene.guards
+        assert guards
+        manager = max(bridges, key=lambda name: _leads(bridges[name]))
+        with self._outage(), guards.killed(manager):
+            yield f"on {manager}"
 
     def _lose_quorum(self, fault: Fault) -> Phases:
         nodes = self._scene.nodes

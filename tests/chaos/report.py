@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
 
+from tests.chaos.guards import REFUSAL
 from tests.chaos.judge import Violation
 from tests.chaos.record import Record
 from tests.chaos.scene import Scene
@@ -16,7 +17,7 @@ Entry = tuple[float, str, str]
 """A line of the history: its time, its secret unless it concerns all, and its text."""
 
 _OMITTED = ("timestamp", "bridge", "level", "event", "instance", "rotation", "docker_secret")
-JUDGEMENTS = ("refused login", "not recovered", "user left over", "false claim")
+JUDGEMENTS = ("refused login", "not recovered", "user left over", "false claim", REFUSAL)
 
 
 def print_figures(record: Record, times: dict[str, str], violations: Sequence[Violation]) -> None:

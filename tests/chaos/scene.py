@@ -10,6 +10,7 @@ import yaml
 from psycopg.sql import SQL, Identifier, Literal
 
 from tests.chaos import client, layout
+from tests.chaos.guards import Guards
 from tests.support.database import Database
 from tests.support.deploy_loop import Deployer
 from tests.support.granted import grant
@@ -44,7 +45,7 @@ class Scene:
         values: The credential of each KV version, by secret and version.
     """
 
-    def __init__(self, cleanup: ExitStack) -> None:
+    def __init__(self, cleanup: ExitStack, *, guarded: bool = False) -> None:
         directory = RunDirectory()
         cleanup.callback(directory.close)
         self.postgres = Postgres(directory.path / "postgres")
@@ -62,6 +63,9 @@ class Scene:
             self.lab, self.postgres, self.database, STACK, secret="", create=False
         )
         self.hosts = {name: self.nodes.engine(name).host for name in self.nodes.managers}
+        self.guards = Guards(self.lab, self.hosts) if guarded else None
+        if self.guards:
+            cleanup.callback(self.guards.close)
         self.bridges: dict[str, BridgeProcess] = {}
         self.all_bridges: list[BridgeProcess] = []
         self.values: dict[str, dict[int, str]] = {name: {} for name in layout.KV}
@@ -79,7 +83,8 @@ class Scene:
         assert not error, error
 
     def start_bridge(self, manager: str) -> None:
-        self.bridges[manager] = self.lab.start(DOCKER_HOST=self.hosts[manager])
+        host = self.guards.address(manager) if self.guards else self.hosts[manager]
+        self.bridges[manager] = self.lab.start(DOCKER_HOST=host)
         self.all_bridges.append(self.bridges[manager])
 
     def _kill_bridges(self) -> None:

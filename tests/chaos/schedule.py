@@ -22,6 +22,7 @@ class Kind(StrEnum):
     BAD_ROLE = "bad role"
     DEPLOY = "deploy"
     KILL_LEADER = "kill leader"
+    KILL_GUARD = "kill guard"
     CUT_OFF = "cut off managers"
     POWER_OFF = "power off managers"
     SEAL = "seal Vault"

@@ -114,4 +114,4 @@ def test_schedules_hold_only_faults_that_a_bridge_can_survive(seconds):
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_long_schedule_has_every_kind_of_fault(seed):
-    assert {fault.kind for fault in draw(seed, 900)} == set(Kind)
+    assert {fault.kind for fault in draw(seed, 900)} == set(Kind) - {Kind.KILL_GUARD}
