@@ -103,7 +103,7 @@ def test_service_is_not_rolled_back_to_an_expiring_credential(age: float, mark: 
 
 
 def test_version_that_somebody_else_deployed_is_good_once_it_is_verified() -> None:
-    """A stack deploy may have brought it. The bridge has no rollout that could fail."""
+    """A stack deploy may have brought it, so the bridge has no rollout."""
     world, memory = baked({})
     plan = plan_of(DESIRED, world, memory, NOW + 3)
     (wanted,) = plan.verifications
@@ -112,7 +112,8 @@ def test_version_that_somebody_else_deployed_is_good_once_it_is_verified() -> No
     assert marks(plan_of(DESIRED, passed, memory, NOW + 3)) == ["vault-bridge.good"]
     failed = replace(world, verified={wanted: Verified(False, "status 503")})
     plan = plan_of(DESIRED, failed, memory, NOW + 3)
-    assert (marks(plan), reported(plan)[1]) == ([], Reason.SERVICE_UNHEALTHY)
+    assert marks(plan) == ["vault-bridge.aside.id-api"]
+    assert reported(plan)[1] == Reason.SERVICE_UNHEALTHY
 
 
 @pytest.mark.parametrize(
