@@ -10,6 +10,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
 from bridge.decide.versions.approvals import passes_windows
+from bridge.decide.versions.stack_owned import after_stack_edit
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.window import opening_of
@@ -286,7 +287,8 @@ def _unconfigured_text(alias: Alias) -> str:
 def _name_taken_text(secret: str, name: str, secret_id: str, context: Context) -> str:
     message = f"the Docker secret {name} is not the bridge's alias, and deploys bring its value"
     if context.swarm.may_be_adopted(secret_id, context.instance):
-        return f"{message}: `vault-bridge adopt {secret}` lets the bridge replace it"
+        advice = f"`vault-bridge adopt {secret}` lets the bridge replace it"
+        return f"{message}: {after_stack_edit(advice, context.swarm.secret_by_id[secret_id])}"
     return f"{message}: give `alias` another name"
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
+from bridge.decide.first_tasks import failed_alias_marks, first_task_marks
 from bridge.decide.rollout.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
@@ -21,6 +22,7 @@ from bridge.decide.versions.marks import (
 )
 from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
+from bridge.decide.versions.stack_owned import stack_releases
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import has_run_on, untried_by
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
@@ -37,13 +39,14 @@ from bridge.model.versions.labels import ASKED, GOOD, REFUSED
 def keep_up(versions: Versions, services: Services, context: Context) -> Decision:
     """Return the label writes and removals for all secrets, including unconfigured ones."""
     cleanup = Decision(chains=(*let_go(context), *gone_marks(context.instance, context.swarm)))
+    releases = Decision(chains=one_by_one(*stack_releases(context.instance, context.swarm)))
     per_secret = (
         _upkeep_of_secret(
             target, services.users[target.secret.name], context, frozen=versions.frozen
         )
         for target in versions.targets
     )
-    return total((*per_secret, cleanup))
+    return total((releases, *per_secret, cleanup))
 
 
 def _upkeep_of_secret(
@@ -57,6 +60,8 @@ def _upkeep_of_secret(
     swarm = context.swarm
     marks = (
         *good_mark(target, rollouts, context),
+        *first_task_marks(target, rollouts, context),
+        *failed_alias_marks(target, rollouts, context),
         *records_over(target, rollouts, context),
         *commands_over(target, rollouts, context),
         *outlived_marks(target, context.now),

@@ -250,7 +250,7 @@ def _alias_lines(secret: FirstSecret, answers: Answers) -> Iterator[str]:
 
 def _service_lines(secret: FirstSecret) -> Iterator[str]:
     if not secret.services:
-        yield "    services: {}            # mirrored only, until services are named here"
+        yield "    services: {}            # none listed: any service that names it is still rolled"
         return
     yield "    services:               # {}: target, uid, gid and mode as the service has them now,"
     yield '                            # else {target: NAME, uid: "0", gid: "0", mode: "0444"}'

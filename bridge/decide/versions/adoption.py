@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from bridge.decide.context import Context
+from bridge.decide.versions.stack_owned import stack_label
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Annotate
@@ -139,6 +140,7 @@ def _as_aliases(
                 reason=Reason.ALIAS_SWITCHING,
                 why="it was made by hand, and is the alias from now on",
                 put=alias_labels(context.instance, secret.name, file, None),
+                drop=stack_label(docker_secret),
             )
 
 
@@ -177,6 +179,7 @@ def _adoption_notes(
                 reason=Reason.ADOPTED,
                 why=why,
                 put=put,
+                drop=stack_label(docker_secret),
             )
 
 

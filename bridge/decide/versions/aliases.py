@@ -175,6 +175,22 @@ def services_naming(aliases: Sequence[Alias], swarm: SwarmView) -> list[Service]
     return list({service.id: service for service in users}.values())
 
 
+def restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
+    """Return the services that a deploy moves back to an alias, if their stack's file names it.
+
+    The swarm does not keep that file, so a stack that is deployed with ``render`` counts too.
+    """
+    services = {}
+    for version in swarm.mirrors_of(alias.instance, alias.secret):
+        for service in swarm.services_by_secret.get(version.id, ()):
+            has_file = any(ref.file == alias.file for ref in service.references_to([version.id]))
+            # A deploy gives a finished job its count back.
+            will_run = service.desired_tasks or service.exits or service.may_complete
+            if service.stack and has_file and will_run and alias.id not in service.docker_ids:
+                services[service.name] = service
+    return [services[name] for name in sorted(services)]
+
+
 def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool:
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:

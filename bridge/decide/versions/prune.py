@@ -55,7 +55,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
 
     1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
        lacks, since nobody could recreate it.
-    2. Rollback targets stay: see ``last_usable``.
+    2. Rollback targets stay: see ``last_usable`` and ``_newest_good``.
     3. A version that was destroyed in Vault goes early: its value must be kept nowhere. If some of
        its files are needed, the others go.
     4. Of the rest, the newest stay (see ``_retained``), and those younger than ``min_age``.
@@ -71,7 +71,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
-    kept |= _still_valid(target)
+    kept |= _still_valid(target) | _newest_good(target)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -90,6 +90,17 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             why = f"unused, and {cause}"
         removals.append(_removal(target, version, why))
     return Pruning(tuple(removals), tuple(wake))
+
+
+def _newest_good(target: Target) -> set[str]:
+    """Return the id of the newest good version, unless services may not be rolled back to it.
+
+    While no service runs a secret, any number of untried versions may follow that one.
+    """
+    version = next((v for v in target.mirrors if v.good and not v.withdrawn), None)
+    if version is None or version.id in target.ended or target.why_withheld(version):
+        return set()
+    return {version.id}
 
 
 def _still_valid(target: Target) -> set[str]:

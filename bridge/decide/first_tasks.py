@@ -1,0 +1,101 @@
+"""Judges a candidate that reached a service without a rollout, as through an alias.
+
+Such tasks often start together with their database, so their crashes prove little. The version
+therefore becomes a suspect: the service is rolled back at once, and tries the version alone when it
+is healthy. That try is an ordinary rollout, and gets the verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.progress import VANISHING
+from bridge.decide.versions.failing import keeps_failing
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import MOVING
+from bridge.model.text.times import timestamp
+
+
+def first_task_marks(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> Iterator[Annotate]:
+    """Quarantine the candidates on which a service fails that no rollout gave them to."""
+    for rollout in rollouts:
+        service, version = rollout.service, rollout.bindings[target.secret.name].current
+        if version is None or not _is_judged_here(rollout, version):
+            continue
+        failure = _failure(rollout, version)
+        if failure and _has_good_predecessor(version, target):
+            mark = Quarantine(By.SUSPECT, timestamp(context.now), failure)
+            why = f"set aside for {service.name}: {failure}"
+            put = {aside_label(service.id): mark.write()}
+            yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)
+
+
+def _is_judged_here(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    if version.good or service.id in version.records or version.aside_for(service.id):
+        return False
+    if service.torn or rollout.reruns or rollout.status.changes:
+        return False  # an open rollout of another secret gets its verdict first
+    # A credential that has ended explains any crash.
+    return not any(other.has_ended or other.may_be_lost for other in rollout.bindings.values())
+
+
+def _failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+    """Return how a service fails on a version; None while it may still come up."""
+    service, observed, context = rollout.service, rollout.observed, rollout.context
+    if observed.refuted:
+        return observed.refuted
+    if not observed.progress.lacks_tasks:
+        return None
+    if service.update in MOVING and rollout.updating:
+        return None  # Swarm may roll that update back by itself
+    if observed.watch.keeps_vanishing:
+        return VANISHING
+    if not keeps_failing(service, version, context.swarm, context.now):
+        return None
+    # A single crash counts only if Swarm makes no further attempt, or none in time.
+    is_retried = any(task.live for task in observed.tasks) and context.now < rollout.overdue_at
+    if observed.crashing or not is_retried:
+        return f"the tasks that were deployed with it fail{observed.progress.words}"
+    return None
+
+
+def _has_good_predecessor(version: SecretVersion, target: Target) -> bool:
+    """Return whether there is a proven version to roll back to."""
+    for other in target.mirrors:
+        is_usable = other.id not in target.ended and not target.why_withheld(other)
+        if other.order < version.order and other.good and is_usable and not other.withdrawn:
+            return True
+    return False
+
+
+def failed_alias_marks(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> Iterator[Annotate]:
+    """Quarantine a failed version for all services if some of them keep the alias on it.
+
+    They have no reason of their own to leave it, and each deploy would bring the failure back.
+    """
+    staying = {}
+    for rollout in rollouts:
+        binding = rollout.bindings[target.secret.name]
+        version = binding.current
+        if version and binding.on_alias and not version.aside_for(rollout.service.id):
+            staying[version.id] = version
+    for version in staying.values():
+        failures = version.quarantines(By.FAILURE)
+        if version.good or not failures or not _has_good_predecessor(version, target):
+            continue
+        if version.id in context.swarm.aliased_ids:
+            mark = Quarantine(By.FAILURE, timestamp(context.now), next(iter(failures.values())))
+            why = f"set aside for all services, since the alias must leave it: {mark.why}"
+            put = {aside_label(): mark.write()}
+            yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)

@@ -1,0 +1,125 @@
+"""A version that reaches a service without a rollout is judged by that service's first tasks."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import By
+from tests.support.fakes import POISON
+from tests.support.fakes.cluster import Cluster
+from tests.support.fakes.store import secrets_of
+from tests.unit.decide.test_aliases import NAMES, Stack
+
+
+class Removed(Stack):
+    """The stack after `docker stack rm`, with `services: {}`."""
+
+    def __init__(self, *files, action="rollback", **rollout):
+        super().__init__(*files, action=action, **rollout)
+        self.action = action
+        unlisted = replace(self.desired.secrets[0], services=())
+        self.desired = replace(self.desired, secrets=(unlisted,))
+        for service_id in self.ids.values():
+            self.swarm.remove_service(service_id)
+        self.cycles_come_to_rest()
+
+    def create(self, references=None):
+        references = references or self.references()
+        self.ids = {n: self.swarm.deploy(n, 2, self.action, secrets=references) for n in NAMES}
+
+    def running(self):
+        """Return the value that each running task has in its last file."""
+        tasks = (task for task in self.swarm.tasks() if task["Status"]["State"] == "running")
+        return [self.swarm.value(secrets_of(task["Spec"])[-1]["SecretID"]) for task in tasks]
+
+
+@pytest.mark.parametrize("files", [(), ("user", "password")])
+@pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
+@pytest.mark.parametrize("bad_values", [1, 3])
+def test_services_and_alias_return_to_the_good_version(files, action, bad_values):
+    stack = Removed(*files, action=action)
+    for _ in range(bad_values):
+        stack.rotate(POISON)
+    assert POISON in stack.alias
+    stack.create()
+    stack.cycles_come_to_rest()
+    assert (stack.alias.split()[-1], stack.running()) == ("p1", ["p1"] * 6)
+    assert (stack.condition.state, stack.condition.unused) == (State.DEGRADED, ())
+    assert stack.condition.reason == Reason.ROLL_FAILED
+
+
+def test_the_services_are_back_long_before_the_timeout():
+    stack = Removed(timeout=600.0)
+    stack.rotate(POISON)
+    stack.create()
+    while stack.running() != ["p1"] * 6:
+        stack.seconds_pass(1)
+        assert stack.clock() - stack.look().service_by_name["a"].written < 60
+
+
+def test_a_version_that_the_file_names_is_judged_too():
+    stack = Removed()
+    stack.rotate(POISON)
+    version = {"SecretID": stack.id_of("db_v2"), "SecretName": "db_v2"}
+    stack.create([stack.references()[0] | version])
+    stack.cycles_come_to_rest()
+    assert (stack.alias, stack.running()) == ("p1", ["p1"] * 6)
+
+
+@pytest.mark.parametrize("seconds", [5, 20, 40])
+def test_further_deploys_do_not_keep_the_bad_value(seconds):
+    stack = Removed()
+    stack.rotate(POISON)
+    stack.create()
+    stack.deploy_every(seconds, 240 // seconds)
+    stack.seconds_pass(15)
+    assert stack.alias == "p1"
+    stack.cycles_come_to_rest()
+    assert stack.running() == ["p1"] * 6
+
+
+@pytest.mark.parametrize("deploys", [0, 10])
+def test_a_service_that_runs_on_the_bad_value_does_not_keep_it_in_the_alias(deploys, monkeypatch):
+    stack = Removed()
+    stack.rotate(POISON)
+    stack.create()
+    fails = Cluster._fails  # noqa: SLF001
+
+    def only_a_fails(cluster, task):
+        return task["ServiceID"] == stack.ids["a"] and fails(cluster, task)
+
+    monkeypatch.setattr(Cluster, "_fails", only_a_fails)
+    stack.deploy_every(30, deploys)
+    if not deploys:
+        stack.cycles_come_to_rest()
+    assert stack.alias == "p1"
+    stack.cycles_come_to_rest()
+    assert stack.running() == ["p1"] * 6
+
+
+def test_a_good_version_outlasts_a_database_that_starts_slowly(monkeypatch):
+    stack = Removed()
+    stack.rotate("p2")
+    stack.create()
+    ready = stack.clock() + 40
+
+    def fails(task):
+        return task["ServiceID"] == stack.ids["a"] and stack.clock() < ready
+
+    monkeypatch.setattr(Cluster, "_fails", staticmethod(fails))
+    stack.seconds_pass(45)
+    stack.cycles_come_to_rest()
+    assert (stack.alias, stack.running()) == ("p2", ["p2"] * 6)
+    assert (stack.condition.state, bool(stack.version("db_v2").good)) == (State.SYNCED, True)
+    assert not stack.version("db_v2").quarantines(*By)
+
+
+def test_a_good_version_restarts_nothing():
+    stack = Removed()
+    stack.rotate("p2")
+    stack.create()
+    stack.cycles_come_to_rest()
+    assert (stack.specs, stack.condition.unused) == ({"db"}, (1,))
