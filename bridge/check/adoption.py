@@ -6,9 +6,11 @@ from collections.abc import Iterable
 
 from bridge import encode
 from bridge.decide.versions.adoption import never_adopted
+from bridge.decide.versions.stack_owned import file_warning
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
@@ -34,8 +36,15 @@ def hold_message(
         step = "list it in `adopt_names`"
     else:
         step = f"run `{encode.shell('vault-bridge', 'adopt', secret.name, '--pattern', name)}`"
-    return (
+    message = (
         f"it is not rolled, since it has the hand-made {name} under the target {target}"
         f" ({hold.reason}): if that is a version of {secret.name}, {step};"
         " otherwise give another `target`"
     )
+    return with_file_warning(message, view.secret_by_id.get(hand_made[0].secret_id))
+
+
+def with_file_warning(message: str, docker_secret: DockerSecret | None) -> str:
+    """Add to the advice about a hand-made secret the edit that its stack needs first, if any."""
+    warning = file_warning(docker_secret) if docker_secret else None
+    return f"{message}. But first edit the stack: {warning}" if warning else message

@@ -1,13 +1,15 @@
-"""Checks whether the next ``docker stack deploy`` could undo a rotation."""
+"""Checks what the next ``docker stack deploy`` undoes, restarts or fails on."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bridge.decide.versions.stack_owned import failing_deploy_warning, file_warning
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.setup.advice import second_restart
 
 
 def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
@@ -40,3 +42,31 @@ def _lacks_alias(secret: DesiredSecret, service: Service) -> bool:
     # A secret may have aliases for only the files that this service takes.
     others = (name for file, name in secret.names.items() if file not in aliased)
     return any(service.named_as_by_hand(name) for name in others)
+
+
+def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, list[str]]:
+    """Return the aliases that the file of each service's stack may name for it."""
+    aliases: dict[str, list[str]] = {}
+    for secret in desired.secrets:
+        for mapping in secret.services:
+            service = view.service_by_name.get(mapping.service)
+            if service and service.stack and secret.aliases:
+                aliases.setdefault(service.name, []).extend(name for _, name in secret.aliases)
+    return aliases
+
+
+def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
+    """Report the deploys that take an alias away, fail on it, or pass a window because of it."""
+    for secret in desired.secrets:
+        where = f"secrets.{secret.name}.alias"
+        for docker_secret in view.hand_made_under_alias(secret):
+            if warning := file_warning(docker_secret):
+                message = f"{warning}. Only then run `vault-bridge adopt {secret.name}`"
+                yield Finding(Level.WARNING, where, message)
+        for alias in view.aliases_of(desired.instance, secret.name):
+            if warning := failing_deploy_warning(alias, view):
+                yield Finding(Level.NOTE, where, warning)
+    if desired.rollout.windows:
+        for name, aliases in aliases_by_service(desired, view).items():
+            if not view.service_by_name[name].exits:
+                yield Finding(Level.NOTE, name, second_restart(aliases))

@@ -10,9 +10,9 @@ from ipaddress import ip_address, ip_network
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
-from bridge.check.adoption import hold_message
+from bridge.check.adoption import hold_message, with_file_warning
 from bridge.check.logins_and_probes import check_probes
-from bridge.check.stacks import check_stacks
+from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
 from bridge.decide.services.files import files_of
@@ -121,6 +121,7 @@ def _check_hand_made(desired: Desired, view: SwarmView) -> Iterator[Finding]:
                 f" list it below `secrets.{secret.name}.services`"
             )
             message += "" if never_adopted(secret) else f", or `vault-bridge adopt {secret.name}`"
+            message = with_file_warning(message, docker_secret)
             for service in view.services_by_secret.get(docker_secret.id, ()):
                 if service.name not in listed:
                     yield Finding(Level.WARNING, service.name, message)
@@ -230,6 +231,7 @@ def _check_services(
 ) -> Iterator[Finding]:
     advised: set[str] = set()
     unmapped = _unmapped_version_ids(desired, view)
+    aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
     for secret in desired.secrets:
         for mapping in secret.services:
             where = _mapping_location(secret, mapping)
@@ -242,8 +244,10 @@ def _check_services(
             yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
             if service.id not in advised:
                 advised.add(service.id)
-                yield from _check_spec(service, raw, images, nodes, desired.rollout.timeout)
+                named = aliases.get(service.name, ())
+                yield from _check_spec(service, raw, images, nodes, timeout, aliases=named)
     yield from check_stacks(desired, view)
+    yield from check_aliases(desired, view)
 
 
 def _check_spec(
@@ -252,6 +256,8 @@ def _check_spec(
     images: Mapping[str, Any] | None,
     nodes: Sequence[Json],
     timeout: float,
+    *,
+    aliases: Sequence[str],
 ) -> Iterator[Finding]:
     """Report a service's own settings that endanger its rollouts, or the swarm."""
     if FRAME in raw["Spec"]["TaskTemplate"]:
@@ -269,7 +275,7 @@ def _check_spec(
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
     image = (images or {}).get(_image_name(raw))
     looked, tasks = images is not None, service.desired_tasks
-    for warning in advice(raw, image, looked=looked, tasks=tasks, timeout=timeout):
+    for warning in advice(raw, image, looked=looked, tasks=tasks, timeout=timeout, aliases=aliases):
         yield Finding(Level.WARNING, service.name, warning)
 
 

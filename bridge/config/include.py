@@ -19,6 +19,11 @@ from bridge.errors import ConfigError, Problem
 
 _INCLUDABLE_KEYS = ("secrets", "trees")
 
+_JOIN = (
+    "if both mean one secret, join them: add this entry's `services`, and any `stack_keys` and"
+    " `adopt_names`, to the other entry, and delete this one. Otherwise rename one of them"
+)
+
 
 def read_whole(file: str) -> Source:
     """Read a configuration and its included files. Errors quote none of their contents.
@@ -93,7 +98,7 @@ def _add_secrets(main: Source, included: Source, secrets: dict[str, Any]) -> Non
         key: Key = ("secrets", name)
         if name in merged:
             source, source_key = main.origin(key)
-            message = f"given twice, also in {source.file}:{source.line(source_key)}"
+            message = f"given twice, also in {source.file}:{source.line(source_key)}; {_JOIN}"
             main.problems.append(included.problem(key, message))
             continue
         merged[name] = secret

@@ -5,7 +5,7 @@ If a spec has no value, the engine's defaults apply: ``stop-first``, and ``pause
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
@@ -30,6 +30,7 @@ def advice(
     looked: bool = True,
     tasks: int = 0,
     timeout: float = inf,
+    aliases: Sequence[str] = (),
 ) -> Iterator[str]:
     """Yield each setting that may interrupt the service during a roll, with its remedy.
 
@@ -39,6 +40,7 @@ def advice(
         looked: Whether the image was inspected at all. If not, it may have a health check.
         tasks: How many tasks it has, if it is a global service.
         timeout: ``rollout.timeout`` in seconds.
+        aliases: The aliases that its stack's file may name for it.
     """
     spec = service["Spec"]
     update: Json = spec.get("UpdateConfig") or {}
@@ -48,7 +50,7 @@ def advice(
     # An UpdateConfig without Parallelism has 0, which means all tasks.
     parallelism = update.get("Parallelism", 0) if update else 1
     if tasks and not start_first and not 0 < parallelism < tasks:
-        yield f"not zero-downtime: {_downtime_advice(spec, image, tasks, parallelism)}"
+        yield f"not zero-downtime: {_downtime_advice(spec, image, tasks, parallelism, aliases)}"
     if looked:
         yield from _health_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
@@ -72,7 +74,9 @@ def writable_mounts(spec: Json) -> list[Json]:
     return [m for m in mounts if not m.get("ReadOnly") and m.get("Type") not in ("tmpfs", "npipe")]
 
 
-def _downtime_advice(spec: Json, image: Json | None, tasks: int, parallelism: int) -> str:
+def _downtime_advice(
+    spec: Json, image: Json | None, tasks: int, parallelism: int, aliases: Sequence[str]
+) -> str:
     """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
     if tasks > 1:
         return (
@@ -83,12 +87,23 @@ def _downtime_advice(spec: Json, image: Json | None, tasks: int, parallelism: in
     volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
     paths = [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
     if paths:
-        return (
+        text = (
             f"{why}; keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"
         )
+        return f"{text}. But {second_restart(aliases)}" if aliases else text
     replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
     return f"{why}; give it {replica}`update_config: {{order: start-first}}`"
+
+
+def second_restart(aliases: Sequence[str]) -> str:
+    """Explain the restart that a deploy causes after a rotation, and how to choose its time."""
+    return (
+        f"if its stack's file names the alias {', '.join(aliases)}, the first deploy after a"
+        " rotation restarts it once more, also outside `rollout.windows`: deploy the stack within"
+        " the window as soon as the rotation is done, or give the service a stack of its own that"
+        " is deployed only then"
+    )
 
 
 def _shared_data_advice(spec: Json, tasks: int) -> Iterator[str]:

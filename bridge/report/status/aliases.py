@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from bridge.decide.versions.aliases import restarted_by_deploy
+from bridge.decide.versions.stack_owned import failing_deploy_warning
 from bridge.model.swarm.view import SwarmView
 
 
@@ -16,12 +18,16 @@ class AliasLine:
         file: Which of the secret's ``files`` it holds; None without ``files``.
         version: None for a hand-made value that is no version.
         services: Names of the services whose spec names it, sorted.
+        restarts: Names of the services that the next deploy moves back to it, sorted.
+        warning: A reason why that deploy may fail.
     """
 
     name: str
     file: str | None
     version: int | None
     services: tuple[str, ...]
+    restarts: tuple[str, ...] = ()
+    warning: str | None = None
 
     @property
     def holds(self) -> str:
@@ -30,7 +36,15 @@ class AliasLine:
 
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
-        return f"{self.name} holds {self.holds}{users}"
+        parts = [f"{self.name} holds {self.holds}{users}"]
+        if self.restarts:
+            services = ", ".join(self.restarts)
+            parts.append(
+                f"the next deploy that names it restarts {services} regardless of `rollout.windows`"
+            )
+        if self.warning:
+            parts.append(self.warning)
+        return "; ".join(parts)
 
 
 def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, ...]:
@@ -44,9 +58,17 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
             file=alias.file or None,
             version=version.identity.version if version else None,
             services=tuple(sorted(service.name for service in services)),
+            restarts=tuple(service.name for service in restarted_by_deploy(alias, swarm)),
+            warning=failing_deploy_warning(alias, swarm),
         )
         lines.append(line)
     return tuple(lines)
+
+
+def next_deploy_restarts(name: str, swarm: SwarmView, instance: str) -> list[str]:
+    """Return the names of the services that a deploy moves back to any alias of a secret."""
+    lines = alias_lines(name, swarm, instance)
+    return sorted({service for line in lines for service in line.restarts})
 
 
 def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dict[str, Any]:

@@ -94,6 +94,8 @@ def test_errors_are_reported_in_the_file_that_has_them(files: Files) -> None:
         "bridge.yaml:1: include[1]: there is no such file",
     ):
         assert any(line.startswith(expected) for line in problems), (expected, problems)
+    (twice,) = (line for line in problems if "given twice" in line)
+    assert "`services`" in twice  # how to join two entries
     a = str(files.main.parent / "conf.d/a.yaml")
     assert read_whole(str(files.main)).place_of("secrets.conf.kv") == (a, 3)
 

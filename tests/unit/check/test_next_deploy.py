@@ -1,0 +1,76 @@
+"""`check` and `status NAME` say what the next deploy of a stack restarts, or fails on."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.stacks import aliases_by_service, check_aliases
+from bridge.model.configuration.window import Window
+from bridge.model.reporting.findings import Level
+from bridge.model.stored.alias import alias_labels
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.service import STACK
+from bridge.report.status.aliases import alias_lines, next_deploy_restarts
+from bridge.setup.advice import advice
+from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
+
+
+def _desired(alias, *services):
+    return desired_of(secrets=[replace(wanted("db", *services), aliases=(("", alias),))])
+
+
+def _swarm(alias, *services, labels=None):
+    labels = labels or alias_labels("default", "db", "", "id-db_v2")
+    holder = DockerSecret(f"id-{alias}", alias, NOW, labels)
+    return world_of({}, [secret_of(2), holder], services).swarm
+
+
+def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
+    swarm = _swarm(
+        "db",
+        service_of("api", "db_v2", stack="shop"),
+        service_of("migrate", "db_v2", stack="shop", runs_once=True, desired_tasks=0),
+        service_of("idle", "db_v2", stack="shop", desired_tasks=0),
+        service_of("deployed", "db", stack="blog"),
+        service_of("by_hand", "db_v2"),
+    )
+    assert next_deploy_restarts("db", swarm, "default") == ["api", "migrate"]
+    (line,) = alias_lines("db", swarm, "default")
+    assert "restarts api, migrate" in str(line)
+
+
+@pytest.mark.parametrize(
+    ("alias", "has", "warns"),
+    [("shop_pw", "db_v2", True), ("shop_pw", "shop_pw", False), ("pw", "db_v2", False)],
+)
+def test_the_deploy_that_fails_on_a_file_is_explained_until_one_succeeds(alias, has, warns):
+    swarm = _swarm(alias, service_of("api", has, stack="shop"))
+    texts = [finding.message for finding in check_aliases(_desired(alias, "api"), swarm)]
+    texts += map(str, alias_lines("db", swarm, "default"))
+    explained = [text for text in texts if "only updates to Labels" in text]
+    assert len(explained) == 2 * warns
+    assert all("`name: shop_pw`" in text for text in explained)
+
+
+def test_a_secret_that_a_stack_wrote_needs_the_edit_before_adopt():
+    swarm = _swarm("shop_pw", service_of("api", "shop_pw", stack="shop"), labels={STACK: "shop"})
+    (finding,) = check_aliases(_desired("shop_pw", "api"), swarm)
+    assert finding.level == Level.WARNING
+    assert finding.message.index("`external: true`") < finding.message.index("vault-bridge adopt")
+
+
+def test_windows_are_not_offered_as_the_whole_remedy_for_a_database_on_an_alias():
+    swarm = _swarm("db", service_of("pg", "db", stack="shop"), service_of("by_hand", "db"))
+    desired = _desired("db", "pg", "by_hand")
+    assert aliases_by_service(desired, swarm) == {"pg": ["db"]}
+    container = {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/data"}]}
+    spec = {"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": container}}
+    assert "restarts it once more" in next(advice({"Spec": spec}, None, aliases=["db"]))
+    assert "once more" not in next(advice({"Spec": spec}, None))
+
+    assert not list(check_aliases(desired, swarm))
+    rollout = replace(desired.rollout, windows=(Window.read("Mon 00:00-01:00", "UTC"),))
+    findings = check_aliases(replace(desired, rollout=rollout), swarm)
+    assert [finding.where for finding in findings] == ["pg"]
