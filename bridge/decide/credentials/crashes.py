@@ -12,8 +12,7 @@ from bridge.decide.credentials.usable import update_may_be_the_cause
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.use import crashes_on, recent_failures
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Service
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.service import Service
 
 MOST_FOR_CRASHES = 3
 """Generations in a row that are issued for crashes, if each becomes good and the crashes return."""
@@ -66,17 +65,10 @@ def crashes_in_a_row(version: SecretVersion, context: Context) -> int:
     services = crashing_services(version, context)
     if not services:
         return 0
-    if any(_ran_long_before_crash(service, version, context.swarm) for service in services):
+    histories = map(context.swarm.history_of, services)
+    if any(history.crashed_after_long_run(version.id) for history in histories):
         return 1  # the earlier crashes were cured, and these are new ones
     return 1 + (version.leased.crashes if version.leased else 0)
-
-
-def _ran_long_before_crash(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
-    for task in swarm.tasks_by_service.get(service.id, ()):
-        is_crash = task.failed and version.id in task.secret_ids
-        if is_crash and task.created and task.seen - task.created >= LATELY:
-            return True
-    return False
 
 
 def crashes_go_on(failed: SecretVersion, context: Context) -> bool:

@@ -8,7 +8,6 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.records import REASONS, changed_at, closed_at
 from bridge.decide.rollout.rollback import undo_advice
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.progress import is_replacing_lost_tasks
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
@@ -62,7 +61,7 @@ def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
     if not rollout.unhealthy or observed.crashing:
         return False
     since = context.now - context.rollout.timeout
-    return is_replacing_lost_tasks(rollout.service, observed.tasks, since)
+    return rollout.history.is_replacing_lost_tasks(since)
 
 
 def report_exit(rollout: ServiceRollout) -> None:

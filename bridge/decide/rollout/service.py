@@ -15,6 +15,7 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.task_history import TaskHistory
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -70,6 +71,11 @@ class ServiceRollout:
     def versions(self) -> list[SecretVersion]:
         """The versions in the service's spec."""
         return [binding.current for binding in self.bindings.values() if binding.current]
+
+    @property
+    def history(self) -> TaskHistory:
+        """The service's task history."""
+        return self.context.swarm.history_of(self.service)
 
     @property
     def moving(self) -> bool:

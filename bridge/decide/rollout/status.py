@@ -15,7 +15,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import is_excused, wake_of
 from bridge.decide.services.observed import observe, refused_login
-from bridge.decide.services.progress import VANISHING, end_looked_for_at, is_coming_back, time_left
+from bridge.decide.services.progress import VANISHING, end_looked_for_at, time_left
 from bridge.decide.services.unstarted import Hindrance, hindrance_of
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase, RolloutStatus, SecretChange
 from bridge.model.reasons import Reason, State
@@ -205,7 +205,7 @@ def _is_recovering(rollout: ServiceRollout) -> bool:
     """Return whether missing tasks are on their way; Swarm may report completion before that."""
     if not rollout.unhealthy or rollout.context.now >= rollout.overdue_at:
         return False
-    return is_coming_back(rollout.service, rollout.observed.tasks)
+    return rollout.history.is_coming_back()
 
 
 def _resting_phase(rollout: ServiceRollout) -> Phase:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from math import inf
-from operator import attrgetter
 
 from bridge.decide.context import Context
 from bridge.decide.services.progress import (
@@ -20,8 +19,7 @@ from bridge.decide.services.workers import REGULAR_SHARE, Runs, runs_of
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.service import Service, Task
 from bridge.model.versions.documents import Unreadable
 
 
@@ -75,7 +73,7 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     runs = runs_of(service, context)
     progress = progress_of(service, tasks, candidates or service.secret_ids, runs)
     watch = watched(service, progress, context.memory.watches.get(service.id), now)
-    crashing, wake = _crash_loop(service, tasks, now)
+    crashing, wake = _crash_loop(service, context)
     if runs.until is not None:
         wake += (runs.until,)
     observed = Observed(tasks=tasks, progress=progress, watch=watch, crashing=crashing, wake=wake)
@@ -139,30 +137,16 @@ def _verification(
     )
 
 
-def _crash_loop(
-    service: Service, tasks: Iterable[Task], now: float
-) -> tuple[str, tuple[float, ...]]:
+def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, ...]]:
     """Return the message of a crash loop, and when it stops counting; empty without one.
 
-    Between two crashes a service looks healthy. A loop is two failures in one slot since the latest
-    update; one failure of every replica, as when a database restarts, is none. A loop is only
-    reported, and excuses no later version.
+    A loop is only reported, and excuses no later version.
     """
-    since = max(service.update_started, now - LATELY)
-    failures = grouped(
-        (task.place, task)
-        for task in tasks
-        if task.failed and task.seen > since and service.secret_ids <= task.secret_ids
-    )
-    by_time = attrgetter("seen")
-    loops = [sorted(slot, key=by_time) for slot in failures.values() if len(slot) > 1]
-    if not (loops and service.desired_tasks):
+    loop = context.swarm.history_of(service).failure_loop(context.now)
+    if loop is None:
         return "", ()
-    latest = max((slot[-1] for slot in loops), key=by_time)
-    error = latest.error or "no error"
-    # A loop lasts until its last failure but one is too old to count.
-    expires_at = max(slot[-2].seen for slot in loops) + LATELY
-    return f"its tasks fail again and again; the latest reported: {error}", (expires_at,)
+    error = loop.latest.error or "no error"
+    return f"its tasks fail again and again; the latest reported: {error}", (loop.expires_at,)
 
 
 def is_own(service: Service, context: Context) -> bool:

@@ -14,7 +14,8 @@ from bridge.decide.services.workers import NO_RUNS, Runs
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
 from bridge.model.swarm.service import MOVING, UNFINISHED, Service, Task, UpdateState
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
+from bridge.model.swarm.view import SwarmView
 
 NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
 """The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
@@ -34,7 +35,8 @@ class Starts:
     def refused(self) -> list[Task]:
         """The tasks that a node could not start, since the last time that a task came up."""
         latest = max((task.seen for task in self.tasks if task.running), default=float("-inf"))
-        return [task for task in self.tasks if task.refused and task.seen > latest]
+        unstarted = (task for task in self.tasks if outcome_of(task) == TaskOutcome.NOT_STARTED)
+        return [task for task in unstarted if task.seen > latest]
 
     @property
     def hindered(self) -> list[Task]:
@@ -49,7 +51,7 @@ class Starts:
     @property
     def ended(self) -> bool:
         """Whether a task was started, and exited by itself."""
-        return any(task.ended_by_itself for task in self.tasks)
+        return any(outcome_of(task) in EXITS for task in self.tasks)
 
     @property
     def finished(self) -> bool:
@@ -143,7 +145,7 @@ def progress_of(
     return Progress(
         wanted=wanted,
         good=good,
-        failed=frozenset(task.id for task in current if task.failed),
+        failed=frozenset(task.id for task in current if outcome_of(task) in FAILURES),
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),
         stale=sum(not task.ending for task in lingering),
@@ -176,31 +178,13 @@ def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
 
 
 def is_coming_back(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return whether a missing task is on its way, as after a rollback.
-
-    It does not count if its predecessor exited by itself, because it may do so too.
-    """
-    reported = [t for t in tasks if service.secret_ids <= t.secret_ids and not t.lost]
-    if not any(task.coming for task in reported):
-        return False
-    finished = (task for task in reported if not task.live)
-    latest = max(finished, key=lambda task: task.seen, default=None)
-    return latest is None or latest.taken_away
+    """Return ``TaskHistory.is_coming_back`` for some tasks."""
+    return TaskHistory.of(service, tasks).is_coming_back()
 
 
 def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
-    """Return whether all missing tasks were lost with their nodes, and are being replaced.
-
-    Args:
-        since: Replacements that were created before this time have taken too long.
-    """
-    up = 0
-    for slot in grouped((task.place, task) for task in tasks).values():
-        *earlier, latest = sorted(slot, key=lambda task: task.created)
-        was_lost = bool(earlier) and (earlier[-1].rebooted or earlier[-1].ghost)
-        is_replaced = was_lost and latest.coming and latest.created >= since
-        up += service.secret_ids <= latest.secret_ids and (latest.running or is_replaced)
-    return up >= service.desired_tasks
+    """Return ``TaskHistory.is_replacing_lost_tasks`` for some tasks."""
+    return TaskHistory.of(service, tasks).is_replacing_lost_tasks(since)
 
 
 VANISHING = "its tasks keep vanishing, and Swarm keeps no history of them that would say why"

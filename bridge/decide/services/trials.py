@@ -69,11 +69,7 @@ def tasks_ended_on(service: Service, version: SecretVersion, swarm: SwarmView) -
     Tasks that also had another quarantined version are left out: a suspect is judged only when it
     is tried alone.
     """
-    tasks = (t for t in swarm.tasks_by_service.get(service.id, ()) if version.id in t.secret_ids)
-    since = moment(version.failed)
-    exited = (
-        task for task in tasks if task.ended_by_itself and not task.lost and task.seen > since
-    )
+    exited = swarm.history_of(service).exits_on(version.id, moment(version.failed))
     return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]
 
 

@@ -10,13 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
-from operator import attrgetter
 
 from bridge.decide.context import Context
 from bridge.model.cycle.memory import Watch
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView
 
 SHORTEST_RUN = 5.0
 """Seconds that a worker's tasks must run. Shorter runs look like a crash loop with exit code 0."""
@@ -67,7 +66,7 @@ def runs_of(service: Service, context: Context) -> Runs:
     regular: set[str] = set()
     resting: dict[str, float] = {}
     on_spec: list[list[bool]] = []  # for each slot, whether each run on this spec was long enough
-    for slot in _slots(tasks):
+    for slot in _slots(service, context.swarm):
         lengths = _run_lengths(service, slot)
         long_enough = {id_: run >= record.run * REGULAR_SHARE for id_, run in lengths.items()}
         regular.update(takewhile(long_enough.get, _latest_exits(slot)))
@@ -110,7 +109,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     tasks = context.swarm.tasks_by_service.get(service.id, ())
     present = _on_spec(service, tasks)
     lengths: list[float] = []
-    for slot in _slots(tasks):
+    for slot in _slots(service, context.swarm):
         lengths += (run for id_, run in _run_lengths(service, slot).items() if id_ in present)
     if measure and lengths:
         longest = float(round(max(lengths)))
@@ -131,10 +130,10 @@ def _has_baked(service: Service, record: RollRecord, swarm: SwarmView) -> bool:
     return record.is_closed and proven
 
 
-def _slots(tasks: Iterable[Task]) -> list[list[Task]]:
-    """Return the tasks of each slot, oldest first."""
-    by_place = grouped((task.place, task) for task in tasks if not task.lost)
-    return [sorted(slot, key=attrgetter("created")) for slot in by_place.values()]
+def _slots(service: Service, swarm: SwarmView) -> list[list[Task]]:
+    """Return the tasks of each slot, oldest first, without those on nodes that are down."""
+    slots = swarm.history_of(service).slots
+    return [[task for task in slot.tasks if not task.lost] for slot in slots]
 
 
 def _run_lengths(service: Service, slot: Sequence[Task]) -> dict[str, float]:

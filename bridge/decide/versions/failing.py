@@ -6,11 +6,11 @@ former version stays valid for that.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, UNFINISHED, Service, Task
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.service import UNFINISHED, Service
+from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Ending
 
 
@@ -24,36 +24,11 @@ def _fails_since(
     since: float, service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service fails on a version, judged by tasks that ended after ``since``."""
-    if service.reruns or not service.desired_tasks:
-        return False
     # The latest update may have repaired earlier failures, but only once it has finished. An update
     # that takes the version away repairs nothing.
     if service.update not in UNFINISHED and version.id in service.secret_ids:
         since = max(since, service.update_started)
-    all_tasks = swarm.tasks_by_service.get(service.id, ())
-    slots = grouped(
-        (task.place, task) for task in all_tasks if version.id in task.secret_ids and not task.lost
-    )
-    running = sum(task.running for tasks in slots.values() for task in tasks)
-    lacks = running < service.desired_tasks
-    return any(_slot_fails(tasks, since, now, lacks=lacks) for tasks in slots.values())
-
-
-def _slot_fails(tasks: Sequence[Task], since: float, now: float, *, lacks: bool) -> bool:
-    """Return whether the tasks of one slot fail.
-
-    A task that was lost with its node or could not start is no evidence against the version.
-
-    Args:
-        lacks: Whether the service has fewer running tasks than it should.
-    """
-    failed = sorted(t.seen for t in tasks if t.failed and not t.refused and t.seen > since)
-    # Repeated failures count even if a task is up just now.
-    if len(failed) > 1 and now - failed[-2] < LATELY:
-        return True
-    # One failure counts if no task has replaced it. Not if no node accepts the replacement: it
-    # would not be placed with another version either.
-    return lacks and bool(failed) and not any(task.running or task.unplaced for task in tasks)
+    return swarm.history_of(service).keeps_crashing(version.id, since, now)
 
 
 def is_stuck(

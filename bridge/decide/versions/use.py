@@ -9,14 +9,9 @@ from collections.abc import Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, MOVING, Service, Task
-from bridge.model.swarm.view import SwarmView, grouped
-
-RECOVERED = 60.0
-"""Seconds without a further failure after which a crash loop is over."""
-
-_CREATED_WITHIN = 5.0
-"""Seconds after a change of a service within which the orchestrator creates its tasks."""
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.task_history import RECOVERED as RECOVERED  # noqa: PLC0414 - released here
+from bridge.model.swarm.view import SwarmView
 
 
 def needed_values(
@@ -70,10 +65,9 @@ def failed_lately(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
 
 def recent_failures(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
     """Yield the tasks that a version may have made fail within ``LATELY`` seconds."""
-    for service in swarm.services_by_secret.get(version.id, ()):
-        for task in swarm.tasks_by_service.get(service.id, ()):
-            is_recent = task.failed and now - task.seen < LATELY
-            if is_recent and _may_be_to_blame(version, task, swarm, now):
+    for history in swarm.histories_on(version.id):
+        for task in history.recent_failures(now):
+            if _may_be_to_blame(version, task, swarm, now):
                 yield task
 
 
@@ -83,20 +77,9 @@ def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
 
 
 def crash_loop_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield the tasks that failed on a version within ``RECOVERED``, in slots that failed before.
-
-    Another secret excuses nothing: only time shows that replacing it has ended the crashes.
-    """
-    for service in swarm.services_by_secret.get(version.id, ()):
-        tasks = swarm.tasks_by_service.get(service.id, ())
-        failed = ((task.place, task) for task in tasks if task.failed and now - task.seen < LATELY)
-        for slot in grouped(failed).values():
-            if len(slot) == 1:
-                continue
-            # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
-            for task in slot:
-                if version.id in task.secret_ids and now - task.seen < RECOVERED:
-                    yield task
+    """Yield ``TaskHistory.unrecovered_failures`` for all services of a version."""
+    for history in swarm.histories_on(version.id):
+        yield from history.unrecovered_failures(version.id, now)
 
 
 def may_crash_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
@@ -105,24 +88,9 @@ def may_crash_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
 
 
 def unexplained_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield the tasks, created within ``RECOVERED``, whose forgotten predecessors may have crashed.
-
-    With a task history below 3, that is all there is to see of a crash loop.
-    """
-    for service in swarm.services_by_secret.get(version.id, ()):
-        if service.reruns or service.update in MOVING:
-            continue
-        tasks = swarm.tasks_by_service.get(service.id, ())
-        changed_at = max(service.written + _CREATED_WITHIN, now - LATELY)
-        for slot in grouped((task.place, task) for task in tasks).values():
-            if any(_explains_its_slot(task, changed_at) for task in slot):
-                continue
-            yield from (task for task in slot if task.live and now - task.created < RECOVERED)
-
-
-def _explains_its_slot(task: Task, changed_at: float) -> bool:
-    """Return whether a task is as old as the service's last change, or ended without a failure."""
-    return task.created <= changed_at or not (task.live or task.failed)
+    """Yield ``TaskHistory.unexplained_tasks`` for all services of a version."""
+    for history in swarm.histories_on(version.id):
+        yield from history.unexplained_tasks(now)
 
 
 def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: float) -> bool:

@@ -21,6 +21,7 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import names_by_hand
 from bridge.model.versions.source import Identity, Source
@@ -235,6 +236,22 @@ class SwarmView:
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
         """Tasks by the id of their service."""
         return grouped((task.service_id, task) for task in self.tasks)
+
+    def history_of(self, service: Service) -> TaskHistory:
+        """Return the task history of a service, which is derived on first use."""
+        history = self._histories.get(service.id)
+        if history is None or history.service is not service:
+            history = TaskHistory.of(service, self.tasks_by_service.get(service.id, ()))
+            self._histories[service.id] = history
+        return history
+
+    @cached_property
+    def _histories(self) -> dict[str, TaskHistory]:
+        return {}
+
+    def histories_on(self, secret_id: str) -> Iterator[TaskHistory]:
+        """Yield the task history of each service whose Spec refers to a Docker secret."""
+        return map(self.history_of, self.services_by_secret.get(secret_id, ()))
 
     @cached_property
     def own_task(self) -> Task | None:

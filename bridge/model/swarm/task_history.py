@@ -1,0 +1,251 @@
+"""The task history of a service, which answers how the service is doing.
+
+Each ended task has one outcome. The questions differ in the outcomes that they count: only a crash
+is evidence against a version, but any failure is a reason not to report success.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+from operator import attrgetter
+
+from bridge.model.swarm.service import LATELY, MOVING, Service, Task
+
+RECOVERED = 60.0
+"""Seconds without a further failure after which a crash loop is over."""
+
+_CREATED_WITHIN = 5.0
+"""Seconds after a change of a service within which the orchestrator creates its tasks."""
+
+
+class TaskOutcome(StrEnum):
+    """The way in which a task ended."""
+
+    COMPLETED = "ran to its end"
+    CRASHED = "crashed"
+    NOT_STARTED = "could not start"
+    LOST = "lost with its node"
+    REPLACED = "replaced"
+    UNKNOWN = "unknown"
+
+
+FAILURES = frozenset((TaskOutcome.CRASHED, TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN))
+"""The outcomes that leave a doubt about the service."""
+
+CRASHES = frozenset((TaskOutcome.CRASHED,))
+"""The outcomes that are evidence against a version."""
+
+EXITS = frozenset((TaskOutcome.CRASHED, TaskOutcome.COMPLETED))
+"""The outcomes of a process that started, and exited without being stopped."""
+
+
+def outcome_of(task: Task) -> TaskOutcome | None:
+    """Return how a task ended; None if it has not."""
+    if task.live:
+        return TaskOutcome.LOST if task.ghost else None
+    if task.state == "complete":
+        return TaskOutcome.COMPLETED
+    if task.state in {"shutdown", "remove"}:
+        return TaskOutcome.REPLACED
+    if task.taken_away:
+        return TaskOutcome.LOST
+    if task.lost or not task.failed:
+        return TaskOutcome.UNKNOWN  # a machine that is dying may make its tasks fail first
+    return TaskOutcome.NOT_STARTED if task.refused else TaskOutcome.CRASHED
+
+
+@dataclass(frozen=True, slots=True)
+class Slot:
+    """The tasks that Swarm remembers of one replica, or of one node of a global service.
+
+    Attributes:
+        tasks: Oldest first.
+        outcomes: The outcome of each task.
+    """
+
+    tasks: tuple[Task, ...]
+    outcomes: tuple[TaskOutcome | None, ...]
+
+    @classmethod
+    def of(cls, tasks: Iterable[Task]) -> Slot:
+        """Return the slot of some tasks, in any order."""
+        ordered = tuple(sorted(tasks, key=attrgetter("created")))
+        return cls(ordered, tuple(map(outcome_of, ordered)))
+
+    def ended(
+        self,
+        outcomes: Collection[TaskOutcome],
+        *,
+        after: float = float("-inf"),
+        having: Collection[str] = (),
+    ) -> list[Task]:
+        """Return the tasks with one of the outcomes, in the order in which they ended.
+
+        Args:
+            after: Tasks that ended before this time are left out.
+            having: Ids of the secrets that a task must have had.
+        """
+        matching = []
+        for task, outcome in zip(self.tasks, self.outcomes, strict=True):
+            if outcome in outcomes and task.seen > after and task.secret_ids.issuperset(having):
+                matching.append(task)
+        return sorted(matching, key=attrgetter("seen"))
+
+
+@dataclass(frozen=True, slots=True)
+class FailureLoop:
+    """Repeated failures of a service's tasks.
+
+    Attributes:
+        latest: The task that failed last.
+        expires_at: When the failures are too old to count, unless further ones follow.
+    """
+
+    latest: Task
+    expires_at: float
+
+
+@dataclass(frozen=True, slots=True)
+class TaskHistory:
+    """The slots of one service. ``SwarmView.history_of`` derives them once for each read."""
+
+    service: Service
+    slots: tuple[Slot, ...]
+
+    @classmethod
+    def of(cls, service: Service, tasks: Iterable[Task]) -> TaskHistory:
+        """Return the history that a service's tasks show."""
+        by_place: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
+        for task in tasks:
+            by_place[task.place].append(task)
+        return cls(service, tuple(map(Slot.of, by_place.values())))
+
+    @property
+    def tasks(self) -> Iterator[Task]:
+        """The tasks of all slots."""
+        for slot in self.slots:
+            yield from slot.tasks
+
+    # --- is the service healthy? -----------------------------------------------------------------
+
+    def failure_loop(self, now: float) -> FailureLoop | None:
+        """Return the loop in which the present spec's tasks fail; None without one.
+
+        Between two crashes a service looks healthy. A loop is two failures in one slot since the
+        latest update. One failure of every replica, as when a database restarts, is none.
+        """
+        service = self.service
+        if not service.desired_tasks:
+            return None
+        since = max(service.update_started, now - LATELY)
+        loops = []
+        for slot in self.slots:
+            failures = slot.ended(FAILURES, after=since, having=service.secret_ids)
+            if len(failures) > 1:
+                loops.append(failures)
+        if not loops:
+            return None
+        latest = max((failures[-1] for failures in loops), key=attrgetter("seen"))
+        # A loop lasts until its last failure but one is too old to count.
+        return FailureLoop(latest, max(failures[-2].seen for failures in loops) + LATELY)
+
+    def is_coming_back(self) -> bool:
+        """Return whether a missing task is on its way, as after a rollback.
+
+        It does not count if its predecessor exited by itself, because it may do so too.
+        """
+        secret_ids = self.service.secret_ids
+        reported = [t for t in self.tasks if secret_ids <= t.secret_ids and not t.lost]
+        if not any(task.coming for task in reported):
+            return False
+        ended = (task for task in reported if not task.live)
+        latest = max(ended, key=attrgetter("seen"), default=None)
+        return latest is None or outcome_of(latest) in {TaskOutcome.LOST, TaskOutcome.REPLACED}
+
+    def is_replacing_lost_tasks(self, since: float) -> bool:
+        """Return whether all missing tasks were lost with their nodes, and are being replaced.
+
+        Args:
+            since: Replacements that were created before this time have taken too long.
+        """
+        up = 0
+        for slot in self.slots:
+            *earlier, latest = slot.tasks
+            was_lost = bool(earlier) and (earlier[-1].rebooted or earlier[-1].ghost)
+            is_replaced = was_lost and latest.coming and latest.created >= since
+            if self.service.secret_ids <= latest.secret_ids and (latest.running or is_replaced):
+                up += 1
+        return up >= self.service.desired_tasks
+
+    # --- may success be reported? ----------------------------------------------------------------
+
+    def recent_failures(self, now: float) -> Iterator[Task]:
+        """Yield the tasks that have failed within ``LATELY`` seconds."""
+        for slot in self.slots:
+            yield from slot.ended(FAILURES, after=now - LATELY)
+
+    def unrecovered_failures(self, version_id: str, now: float) -> Iterator[Task]:
+        """Yield the tasks that failed on a version within ``RECOVERED``, as did one before them.
+
+        Another secret or an update excuses nothing: only time shows that it has ended the failures.
+        """
+        for slot in self.slots:
+            # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
+            if len(slot.ended(FAILURES, after=now - LATELY)) > 1:
+                yield from slot.ended(FAILURES, after=now - RECOVERED, having=[version_id])
+
+    def unexplained_tasks(self, now: float) -> Iterator[Task]:
+        """Yield the tasks, younger than ``RECOVERED``, whose predecessors may have crashed unseen.
+
+        With a task history below 3, that is all there is to see of a crash loop.
+        """
+        service = self.service
+        if service.reruns or service.update in MOVING:
+            return
+        changed_at = max(service.written + _CREATED_WITHIN, now - LATELY)
+        for slot in self.slots:
+            if any(t.created <= changed_at or not (t.live or t.failed) for t in slot.tasks):
+                continue
+            yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+
+    # --- is a version to blame? ------------------------------------------------------------------
+
+    def keeps_crashing(self, version_id: str, since: float, now: float) -> bool:
+        """Return whether the service crashes on a version, by the tasks that ended after a time."""
+        service = self.service
+        if service.reruns or not service.desired_tasks:
+            return False
+        running = sum(task.running for task in _reported_on(version_id, self.tasks))
+        for slot in self.slots:
+            crashes = slot.ended(CRASHES, after=since, having=[version_id])
+            if len(crashes) > 1 and now - crashes[-2].seen < LATELY:
+                return True  # repeated crashes count even if a task is up just now
+            if crashes and running < service.desired_tasks:
+                # One crash counts if no task has replaced it. Not if no node accepts the
+                # replacement: it would not be placed with another version either.
+                successors = _reported_on(version_id, slot.tasks)
+                if not any(task.running or task.unplaced for task in successors):
+                    return True
+        return False
+
+    def exits_on(self, version_id: str, since: float) -> Iterator[Task]:
+        """Yield the tasks that exited by themselves on a version after a time, with any code."""
+        for slot in self.slots:
+            exited = slot.ended(EXITS, after=since, having=[version_id])
+            yield from (task for task in exited if not task.lost)
+
+    def crashed_after_long_run(self, version_id: str) -> bool:
+        """Return whether a task stayed up on a version for ``LATELY`` seconds before it failed."""
+        for slot in self.slots:
+            for task in slot.ended(FAILURES, having=[version_id]):
+                if task.created and task.seen - task.created >= LATELY:
+                    return True
+        return False
+
+
+def _reported_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
+    """Yield the tasks with a version, apart from those whose node is down."""
+    return (task for task in tasks if version_id in task.secret_ids and not task.lost)
