@@ -6,12 +6,12 @@ from collections.abc import Iterable
 
 from bridge import encode
 from bridge.decide.versions.adoption import never_adopted
-from bridge.decide.versions.stack_owned import file_warning
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import SwarmView
 
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.decide.versions.stack_owned import failing_deploy_warning, file_warning
+from bridge.decide.versions.stack_owned import failing_deploy_warning
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.stack_files import file_warning
 from bridge.model.swarm.view import SwarmView
 from bridge.setup.advice import second_restart
 

@@ -10,7 +10,6 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
 from bridge.decide.versions.approvals import passes_windows
-from bridge.decide.versions.stack_owned import after_stack_edit
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.window import opening_of
@@ -21,6 +20,7 @@ from bridge.model.stored.alias import Alias, alias_labels
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.stack_files import after_stack_edit
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 

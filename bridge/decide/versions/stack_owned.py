@@ -1,7 +1,6 @@
 """Docker secrets that a stack created from a ``file:``, and the bridge's release of them.
 
-``docker stack rm`` removes every Docker secret that has the stack's label. A deploy of a file that
-still says ``file:`` replaces all labels of that secret, and fails if its content differs.
+``docker stack rm`` removes every Docker secret that has the stack's label.
 """
 
 from __future__ import annotations
@@ -15,10 +14,8 @@ from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.allowed import secret_of
 from bridge.model.swarm.service import STACK
+from bridge.model.swarm.stack_files import DEPLOY_ERROR, external_edit
 from bridge.model.swarm.view import SwarmView
-
-DEPLOY_ERROR = '"only updates to Labels are allowed"'
-"""The engine's answer to a deploy whose ``file:`` differs from the Docker secret of that name."""
 
 
 def stack_label(docker_secret: DockerSecret) -> frozenset[str]:
@@ -43,26 +40,6 @@ def stack_releases(instance: str, swarm: SwarmView) -> Iterator[Annotate]:
             )
 
 
-def external_edit(docker_name: str) -> str:
-    """Return the edit after which a stack's file refers to a Docker secret without writing it."""
-    return f"replace its `file:` with `external: true` and `name: {docker_name}`"
-
-
-def file_warning(docker_secret: DockerSecret) -> str | None:
-    """Return why an adoption may not last, with the edit; None if no stack made the secret.
-
-    The swarm does not keep a stack's file, so the edit may have been made already.
-    """
-    stack = docker_secret.labels.get(STACK)
-    if not stack:
-        return None
-    return (
-        f"the stack {stack} wrote {docker_secret.name} from a `file:`. While the stack's file says"
-        " so, each deploy undoes an adoption, and after a rotation fails with"
-        f" {DEPLOY_ERROR}: {external_edit(docker_secret.name)}"
-    )
-
-
 def failing_deploy_warning(alias: Alias, swarm: SwarmView) -> str | None:
     """Warn if an alias has the name that a stack gives a ``file:``, until a deploy has succeeded.
 
@@ -78,9 +55,3 @@ def failing_deploy_warning(alias: Alias, swarm: SwarmView) -> str | None:
                 f" {DEPLOY_ERROR}: {external_edit(alias.name)}"
             )
     return None
-
-
-def after_stack_edit(advice: str, docker_secret: DockerSecret) -> str:
-    """Return the advice to adopt a Docker secret, preceded by any edit that its stack needs."""
-    warning = file_warning(docker_secret)
-    return f"{warning}. Only then {advice}" if warning else advice

@@ -1,0 +1,38 @@
+"""Explains what a stack's ``file:`` does to a Docker secret that the bridge is to own.
+
+A deploy of such a file replaces all labels of the Docker secret, and fails if its content differs.
+"""
+
+from __future__ import annotations
+
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.service import STACK
+
+DEPLOY_ERROR = '"only updates to Labels are allowed"'
+"""The engine's answer to a deploy whose ``file:`` differs from the Docker secret of that name."""
+
+
+def external_edit(docker_name: str) -> str:
+    """Return the edit after which a stack's file refers to a Docker secret without writing it."""
+    return f"replace its `file:` with `external: true` and `name: {docker_name}`"
+
+
+def file_warning(docker_secret: DockerSecret) -> str | None:
+    """Return why an adoption may not last, with the edit; None if no stack made the secret.
+
+    The swarm does not keep a stack's file, so the edit may have been made already.
+    """
+    stack = docker_secret.labels.get(STACK)
+    if not stack:
+        return None
+    return (
+        f"the stack {stack} wrote {docker_secret.name} from a `file:`. While the stack's file says"
+        " so, each deploy undoes an adoption, and after a rotation fails with"
+        f" {DEPLOY_ERROR}: {external_edit(docker_secret.name)}"
+    )
+
+
+def after_stack_edit(advice: str, docker_secret: DockerSecret) -> str:
+    """Return the advice to adopt a Docker secret, preceded by any edit that its stack needs."""
+    warning = file_warning(docker_secret)
+    return f"{warning}. Only then {advice}" if warning else advice
