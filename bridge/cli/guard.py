@@ -5,6 +5,8 @@ from __future__ import annotations
 import signal
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,6 +22,9 @@ if TYPE_CHECKING:
     from bridge.guard.rules import Rules
 
 _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+
+_SOCKET_CHECK = 0.25
+"""Seconds between two checks that somebody answers at the socket."""
 
 
 def _socket(_context: click.Context, _option: click.Parameter, value: str) -> Path:
@@ -65,8 +70,8 @@ def guard(
 
     The guard has the engine's socket in the bridge's place, reads the same configuration, and needs
     no access to Vault. It hides the environment, arguments and mounts of services, and logs each
-    refusal with its rule. The guard's group may use its socket. SIGHUP makes it read the
-    configuration again.
+    write, and each refusal with its rule. The guard's group may use its socket. SIGHUP makes it
+    read the configuration again.
     """
     from bridge.guard.server import Guard
     from bridge.runtime.processes import refuse_new_privileges
@@ -78,13 +83,14 @@ def guard(
         raise click.UsageError(f"there is no {options.config}: name the bridge's file with -c")
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # for all threads; this one waits for them
     refuse_new_privileges()
-    try:
+    with _starting_to_listen(listen):
         server = Guard(rules, listen, str(engine))
-    except OSError as error:
-        raise click.UsageError(f"cannot listen at {listen}: {error.strerror or error}") from None
-    log.info(Event.GUARD_LISTENING, program_version=__version__, address=f"unix://{listen}")
+    server.check_engine()
     while server.thread.is_alive():
-        received = signal.sigtimedwait(_SIGNALS, 1)
+        if server.has_lost_socket():
+            with _starting_to_listen(listen, message="nobody answered there any more"):
+                server.take_socket_back()
+        received = signal.sigtimedwait(_SIGNALS, _SOCKET_CHECK)
         if received is None:
             continue
         if received.si_signo != signal.SIGHUP:
@@ -101,6 +107,18 @@ def guard(
             for problem in error.problems:
                 log.warning(Event.CONFIGURATION_REJECTED, message=str(problem))
     sys.exit(Exit.UNEXPECTED)
+
+
+@contextmanager
+def _starting_to_listen(listen: Path, **fields: str) -> Iterator[None]:
+    """Log that the block has made the guard listen, or end the command with the cause."""
+    try:
+        yield
+    except OSError as error:
+        raise click.UsageError(f"cannot listen at {listen}: {error.strerror or error}") from None
+    logs.logger().info(
+        Event.GUARD_LISTENING, program_version=__version__, address=f"unix://{listen}", **fields
+    )
 
 
 def _rules(options: Options, max_versions: int) -> Rules:

@@ -3,11 +3,13 @@
 It forwards nothing. It reads a few fields of a request, judges them by the configuration and by
 what the engine has, and writes a request of its own. It keeps no state and has no access to Vault.
 
-    server.py      the socket, and the limits of a request
+    server.py      the limits of a request, and the log
+    listener.py    the socket's file
     calls.py       one method for each call of the bridge
     requests.py    the fields that are read from a body
     rules.py       the rules for Docker secrets, configs and services
     shown.py       the fields that an answer shows
+    writes.py      the description of an allowed write
     engine.py      the connection to the engine
     refusals.py    the names of the rules
 

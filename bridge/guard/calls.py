@@ -6,7 +6,7 @@ import base64
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import parse_qsl
@@ -18,6 +18,7 @@ from bridge.guard.refusals import EngineError, Outdated, Refused, Rule
 from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
 from bridge.guard.rules import Rules, new_baselines
 from bridge.guard.shown import Json, bridge_labels, only
+from bridge.guard.writes import Verb, Write, changed_labels, changed_references
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK, Reference
@@ -27,11 +28,20 @@ _ID = re.compile("[a-z0-9]{25}")
 _CONFIG_DATA = base64.b64encode(b"vault-swarm-bridge keeps its data in the labels\n").decode()
 
 
-def answer(rules: Rules, engine: Engine, method: str, target: str, content: bytes) -> Any:
+def answer(
+    rules: Rules,
+    engine: Engine,
+    method: str,
+    target: str,
+    content: bytes,
+    *,
+    record: Callable[[Write], None] = lambda _: None,
+) -> Any:
     """Return the JSON that answers a request, or an iterator of it for a stream.
 
     Args:
         target: The path with its query, as it was sent.
+        record: Called with an allowed write before it is sent, so that no crash loses the record.
 
     Raises:
         Refused: It breaks a rule, and nothing was written.
@@ -42,7 +52,8 @@ def answer(rules: Rules, engine: Engine, method: str, target: str, content: byte
             path, _, query = target.partition("?")
             object_id = next(filter(_ID.fullmatch, path.split("/")), "")
             body = _parsed(content) if method == "POST" else None
-            return handler(_Call(rules, engine, object_id, dict(parse_qsl(query)), body))
+            call = _Call(rules, engine, object_id, dict(parse_qsl(query)), body, record=record)
+            return handler(call)
     raise Refused(Rule.CALL, f"the bridge needs no such {method} request")
 
 
@@ -62,6 +73,8 @@ class _Call:
     object_id: str
     query: dict[str, str]
     body: object
+    _: KW_ONLY
+    record: Callable[[Write], None]
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -110,7 +123,7 @@ class _Call:
         spec: Json = {"Name": name, "Labels": labels, "Data": field(self.body, str, "Data")}
         if driver:
             spec["Templating"] = {"Name": driver}
-        return only(self.engine.call("POST", "/secrets/create", spec), shown.CREATED)
+        return self._create("secret", spec)
 
     def update_secret(self) -> None:
         raw = self._get(f"/secrets/{self.object_id}")
@@ -119,15 +132,17 @@ class _Call:
             # At version 0 the engine compares the data, and never writes.
             self.rules.check_comparison(present)
             spec = raw["Spec"] | {"Data": data}
+            self.record(Write(write=Verb.COMPARE, object=f"secret {present.name}"))
             self.engine.call("POST", f"/secrets/{present.id}/update", spec, version=0)
             return
         labels = labels_in(self.body, present.labels.get(STACK))
         self._must_be_current(raw)
         self.rules.check_labels(present, labels)
         self._check_records(present, labels)
-        if STACK in present.labels and STACK not in field(self.body, dict, "Labels"):
-            del raw["Spec"]["Labels"][STACK]  # or `docker stack rm` would remove the secret
-        self._write_labels("secrets", raw, labels)
+        wanted = _with_others(raw, labels)
+        if STACK not in field(self.body, dict, "Labels"):
+            wanted.pop(STACK, None)  # or `docker stack rm` would remove the secret
+        self._write_labels("secret", raw, wanted)
 
     def _check_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
         records = new_baselines(present.labels, labels)
@@ -147,25 +162,31 @@ class _Call:
     def remove_secret(self) -> None:
         present = _docker_secret(self._get(f"/secrets/{self.object_id}"))
         self.rules.check_removal(present)
+        self.record(Write(write=Verb.REMOVE, object=f"secret {present.name}"))
         self.engine.call("DELETE", f"/secrets/{present.id}")
 
     def create_config(self) -> Any:
         name = field(self.body, str, "Name")
         self.rules.check_config(name)
         spec = {"Name": name, "Labels": labels_in(self.body), "Data": _CONFIG_DATA}
-        return only(self.engine.call("POST", "/configs/create", spec), shown.CREATED)
+        return self._create("config", spec)
 
     def update_config(self) -> None:
         raw = self._get(f"/configs/{self.object_id}")
         self.rules.check_config(raw["Spec"]["Name"])
         self._must_be_current(raw)
-        self._write_labels("configs", raw, labels_in(self.body))
+        self._write_labels("config", raw, _with_others(raw, labels_in(self.body)))
+
+    def _create(self, kind: str, spec: Json) -> Any:
+        labels = changed_labels({}, spec["Labels"])
+        self.record(Write(write=Verb.CREATE, object=f"{kind} {spec['Name']}", labels=labels))
+        return only(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
 
     def _write_labels(self, kind: str, raw: Json, labels: dict[str, str]) -> None:
-        """Replace the bridges' labels of an object; those of other tools stay."""
-        present = raw["Spec"].get("Labels") or {}
-        others = {key: present[key] for key in present.keys() - bridge_labels(present).keys()}
-        self._write(kind, raw, raw["Spec"] | {"Labels": others | labels})
+        spec = raw["Spec"]
+        changed = changed_labels(spec.get("Labels") or {}, labels)
+        self.record(Write(write=Verb.UPDATE, object=f"{kind} {spec['Name']}", labels=changed))
+        self._write(kind, raw, spec | {"Labels": labels})
 
     # --- services --------------------------------------------------------------------------------
 
@@ -195,7 +216,15 @@ class _Call:
             container["Secrets"] = [as_read.get(ref) or ref.write() for ref in after]
         if woken:
             spec["Labels"] = labels | {WOKEN: woken}
-        self._write("services", raw, spec)
+        write = Write(
+            write=Verb.UPDATE,
+            object=f"service {spec['Name']}",
+            labels=WOKEN if woken else "",
+            references=changed_references(before, after, docker_secrets),
+            message="its count is set to 0" if to_zero else "",
+        )
+        self.record(write)
+        self._write("service", raw, spec)
         return {}
 
     # --- the engine ------------------------------------------------------------------------------
@@ -210,7 +239,7 @@ class _Call:
     def _write(self, kind: str, raw: Json, spec: Json) -> None:
         """Write an object, unless it has changed since the rules have seen it."""
         self.engine.call(
-            "POST", f"/{kind}/{raw['ID']}/update", spec, version=raw["Version"]["Index"]
+            "POST", f"/{kind}s/{raw['ID']}/update", spec, version=raw["Version"]["Index"]
         )
 
     def _named_by(self, references: Iterable[Reference]) -> dict[str, DockerSecret]:
@@ -225,6 +254,12 @@ class _Call:
     def _find_secrets(self, **filters: list[str]) -> dict[str, DockerSecret]:
         listed = self._get("/secrets", filters=json.dumps(filters))
         return {raw["ID"]: _docker_secret(raw) for raw in listed}
+
+
+def _with_others(raw: Json, labels: dict[str, str]) -> dict[str, str]:
+    """Return new labels of the bridges with those that other tools have given an object."""
+    present = raw["Spec"].get("Labels") or {}
+    return {key: present[key] for key in present.keys() - bridge_labels(present).keys()} | labels
 
 
 def _docker_secret(raw: Json) -> DockerSecret:

@@ -11,7 +11,8 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
 from urllib.parse import urlencode
 
-from bridge.guard.refusals import EngineError
+from bridge.guard.refusals import EngineError, NoAnswer
+from bridge.model.swarm.engine_rights import GUARD_WITHOUT_ENGINE
 from bridge.model.text.masking import mask_engine_text
 
 TIMEOUT = 30.0
@@ -77,9 +78,10 @@ class Engine(HTTPConnection):
     def _or_bad_gateway(self) -> Iterator[None]:
         try:
             yield
-        except (OSError, HTTPException, ValueError, KeyError) as error:
-            message = f"the guard has no usable answer from {self._path} ({type(error).__name__})"
-            raise EngineError(HTTPStatus.BAD_GATEWAY, message) from None
+        except (OSError, HTTPException, ValueError, KeyError, TypeError) as error:
+            cause = getattr(error, "strerror", None) or type(error).__name__
+            message = f"{GUARD_WITHOUT_ENGINE} {self._path} ({cause})"
+            raise NoAnswer(message) from None
 
 
 def _objects(answer: HTTPResponse) -> Iterator[Any]:

@@ -37,6 +37,13 @@ class EngineError(Exception):
         self.status = status
 
 
+class NoAnswer(EngineError):
+    """The guard has no usable answer from the engine."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(HTTPStatus.BAD_GATEWAY, message)
+
+
 class Outdated(EngineError):
     """A request was decided on an earlier version of an object; the bridge reads again."""
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
-import secrets
-import socket
 import threading
+import time
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from dataclasses import asdict
 from http import HTTPStatus
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -19,11 +19,13 @@ import uvicorn
 
 from bridge.guard.calls import answer
 from bridge.guard.engine import Engine
-from bridge.guard.refusals import EngineError, Refused, Rule
+from bridge.guard.listener import is_abandoned, listening
+from bridge.guard.refusals import EngineError, NoAnswer, Refused, Rule
 from bridge.guard.rules import Rules
+from bridge.guard.writes import Verb, Write
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
-from bridge.model.swarm.engine_rights import GUARD_RULE
+from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_RULE, VERSION
 from bridge.runtime.logs import logger, where
 
 MAX_BODY = 4 * 1024 * 1024
@@ -36,6 +38,9 @@ _MAX_QUOTED = 300
 
 _GRACE = 3
 """Seconds for the requests in flight at a stop."""
+
+_OUTAGE_REPEAT = 60
+"""Seconds between two log lines about an engine that does not answer."""
 
 Message = dict[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -54,6 +59,11 @@ class Guard:
         self._engine = engine
         self._listen = listen
         self._threads = ThreadPoolExecutor(MAX_CONNECTIONS)
+        self._outage_logged_at = -inf
+        self._start()
+
+    def _start(self) -> None:
+        listener, self._inode = listening(self._listen)
         config = uvicorn.Config(
             self._serve,
             http="h11",
@@ -70,16 +80,35 @@ class Guard:
             timeout_graceful_shutdown=_GRACE,
         )
         self._server = uvicorn.Server(config)
-        sockets = [_listening(listen)]
-        self._inode = listen.stat().st_ino
-        self.thread = threading.Thread(target=self._server.run, args=(sockets,), daemon=True)
+        self.thread = threading.Thread(target=self._server.run, args=([listener],), daemon=True)
         self.thread.start()
 
     def is_replaced(self) -> bool:
-        """Return whether another guard has put its socket in the place of this one's."""
+        """Return whether another guard answers in this one's place."""
+        return not self._has_socket() and not is_abandoned(self._listen)
+
+    def has_lost_socket(self) -> bool:
+        """Return whether nobody answers: a successor has ended, or the file was removed."""
+        return not self._has_socket() and is_abandoned(self._listen)
+
+    def _has_socket(self) -> bool:
         with suppress(OSError):
-            return self._listen.stat().st_ino != self._inode
+            return self._listen.stat().st_ino == self._inode
         return False
+
+    def take_socket_back(self) -> None:
+        """Listen again. Raises ``OSError`` if that is not possible."""
+        former = self._server
+        self._start()
+        former.should_exit = True
+
+    def check_engine(self) -> None:
+        """Log it if the engine does not answer, without waiting for a bridge's request."""
+        self._threads.submit(self._request_version)
+
+    def _request_version(self) -> None:
+        with closing(Engine(self._engine)) as engine:
+            self._answer(engine, VERSION.method, VERSION.path, b"")
 
     def stop(self) -> None:
         """Finish the requests in flight. The socket's file stays: it may be a successor's."""
@@ -112,23 +141,42 @@ class Guard:
         self, engine: Engine, method: str, target: str, content: bytes
     ) -> tuple[int, bytes | Iterator[Any]]:
         status: int
+        path = shortened(target.partition("?")[0], _MAX_QUOTED)
+        writes: list[Write] = []
+
+        def record(write: Write) -> None:
+            writes.append(write)
+            fields = {key: str(value) for key, value in asdict(write).items() if value}
+            logger().info(Event.GUARD_ALLOWED, path=path, **fields)
+
         try:
             if len(content) > MAX_BODY:
                 raise Refused(Rule.BODY, f"the body has over {MAX_BODY} bytes")  # noqa: TRY301
-            result = answer(self.rules, engine, method, target, content)
+            result = answer(self.rules, engine, method, target, content, record=record)
         except Refused as refusal:
             status, message = HTTPStatus.FORBIDDEN, shortened(str(refusal), _MAX_QUOTED)
-            path = shortened(target.partition("?")[0], _MAX_QUOTED)
             logger().warning(Event.GUARD_REFUSED, rule=refusal.rule, path=path, message=message)
             message = f"{GUARD_RULE} `{refusal.rule}` refuses it: {message}"
         except EngineError as error:
             status, message = error.status, str(error)
+            self._log_engine_error(error, path, writes)
         except Exception as error:  # noqa: BLE001 - one request must not end the others
             logger().error(Event.UNEXPECTED_ERROR, error=where(error))
             status, message = HTTPStatus.INTERNAL_SERVER_ERROR, "the guard failed; see its log"
         else:
             return HTTPStatus.OK, result if isinstance(result, Iterator) else _line(result)
         return status, _line({"message": message})
+
+    def _log_engine_error(self, error: EngineError, path: str, writes: list[Write]) -> None:
+        for write in writes:
+            if write.write != Verb.COMPARE:  # the engine gives its result as an error
+                # Without the engine's message, in which a plugin may repeat the body.
+                fields = {"path": path, "object": write.object, "status": int(error.status)}
+                logger().info(Event.GUARD_WRITE_FAILED, **fields)
+        now = time.monotonic()
+        if isinstance(error, NoAnswer) and now >= self._outage_logged_at + _OUTAGE_REPEAT:
+            self._outage_logged_at = now
+            logger().warning(Event.SWARM_UNREACHABLE, message=f"{error}: {GUARD_ENGINE_HINT}")
 
     async def _stream(
         self, objects: Iterator[Any], engine: Engine, receive: Receive, send: Send
@@ -166,19 +214,3 @@ async def _body(receive: Receive) -> bytes | None:
 
 def _line(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode() + b"\n"
-
-
-def _listening(path: Path) -> socket.socket:
-    """Listen under another name first, so that a predecessor answers until this guard does."""
-    if path.exists() and not path.is_socket():
-        raise FileExistsError(0, "a file that is no socket is there")
-    temporary = path.with_name(f".{secrets.token_hex(4)}")
-    listener = socket.socket(socket.AF_UNIX)
-    former_mask = os.umask(0o117)  # for the guard's user and group
-    try:
-        listener.bind(str(temporary))
-    finally:
-        os.umask(former_mask)
-    listener.listen()
-    temporary.replace(path)
-    return listener

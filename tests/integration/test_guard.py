@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import signal
 import stat
 import threading
+import time
 from contextlib import closing
 from dataclasses import replace
 from typing import Any
@@ -270,6 +272,79 @@ def test_a_successor_takes_the_socket_without_a_lost_request(lab: Lab) -> None:
     asking.join()
     assert (former.wait(), set(statuses)) == (0, {200})
     assert guard.send("GET", f"{API}/nodes")[0] == 200
+
+
+def test_the_guard_that_is_left_takes_the_socket_back(lab: Lab) -> None:
+    guard = lab.behind_guard()
+    lab.write_config()
+
+    def answers() -> bool:
+        try:
+            return guard.send("GET", f"{API}/nodes")[0] == 200
+        except OSError:
+            return False
+
+    for number, end in enumerate((signal.SIGKILL, signal.SIGTERM)):
+        successor = guard.start()
+        taken = guard.socket.stat().st_ino
+        time.sleep(1)  # for several checks, in which a living successor keeps the socket
+        assert guard.socket.stat().st_ino == taken
+        assert len(guard.lines("guard_listening")) == 2 + 2 * number
+        successor.send_signal(end)
+        successor.wait(30)
+        eventually(answers, 30)
+    guard.socket.unlink()
+    eventually(answers, 30)
+    assert stat.S_IMODE(guard.socket.stat().st_mode) == 0o660
+    guard.processes[0].send_signal(signal.SIGTERM)
+    assert guard.processes[0].wait(30) == 0
+
+
+def test_each_allowed_write_is_logged_without_a_value(lab: Lab) -> None:
+    swarm = GuardedSwarm(lab)
+    guard, ref, value = swarm.guard, swarm.reference, lab.canary()
+    data = base64.b64encode(value.encode()).decode()
+    labels = swarm.labels("db", lease=value)
+    swarm.create("db_v3", labels, Data=data)
+    swarm.write("secrets", "db_v2", {"Labels": labels})
+    swarm.write("secrets", "db_v2", {"Data": data})
+    swarm.give("user", ref("db_v2", "mine"), ref("foreign", "first"))
+    swarm.give("user", ref("spare", "mine"))  # refused
+    guard.send("GET", f"{API}/secrets")
+    guard.send("POST", f"{API}/configs/create", {"Name": swarm.state(), "Labels": labels})
+    guard.send("DELETE", f"{API}/secrets/{swarm.ids['key_v1']}")
+    guard.send("DELETE", f"{API}/secrets/{swarm.ids['db_v2']}")  # in use
+
+    lines = guard.lines("guard_allowed")
+    assert [(line["write"], line["object"].replace(lab.prefix, "")) for line in lines] == [
+        ("create", "secret db_v3"),
+        ("update", "secret db_v2"),
+        ("compare", "secret db_v2"),
+        ("update", "service user"),
+        ("create", "config vault-bridge.bridge.state"),
+        ("remove", "secret key_v1"),
+        ("remove", "secret db_v2"),
+    ]
+    assert lines[1]["labels"] == f"{PREFIX}lease"
+    assert lines[3]["references"].replace(lab.prefix, "") == (
+        "loses db_v1 as mine (0:0, mode 0444); gets db_v2 as mine (0:0, mode 0444)"
+    )
+    (failed,) = guard.lines("guard_write_failed")
+    assert (failed["path"], failed["status"]) == (lines[-1]["path"], 400)
+    assert not any(text in guard.log.read_text() for text in (value, data, swarm.hidden))
+
+
+def test_a_wrong_engine_is_named_in_its_log_and_by_the_bridge(lab: Lab) -> None:
+    guard, wrong = lab.behind_guard(), lab.folder / "no-engine.sock"
+    guard.options = ("--engine", f"unix://{wrong}")
+    lab.write_config()
+    eventually(lambda: bool(guard.lines("swarm_unreachable")), 30)  # before any request
+    for command in ("status", "sync"):
+        said = lab.run(command, code=4).stderr
+        assert str(wrong) in said
+        assert ("--engine" in said, "docker.host" in said) == (True, False)
+    (line,) = guard.lines("swarm_unreachable")
+    assert str(wrong) in line["message"]
 
 
 def test_mistakes_in_its_command_line_are_named(lab: Lab) -> None:

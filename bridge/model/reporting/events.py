@@ -116,6 +116,8 @@ class Event(StrEnum):
     # The guard
     GUARD_LISTENING = "guard_listening"
     GUARD_REFUSED = "guard_refused"
+    GUARD_ALLOWED = "guard_allowed"
+    GUARD_WRITE_FAILED = "guard_write_failed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -389,12 +391,22 @@ EVENTS: Mapping[Event, About] = {
     Event.STATUS_WRITE_RESUMED: About("info", "the status in Vault is up to date again"),
     Event.UNEXPECTED_ERROR: About("error", "a command failed with an unexpected error", ("error",)),
     Event.GUARD_LISTENING: About(
-        "info", "the guard answers on its socket", ("program_version", "address")
+        "info",
+        "the guard answers on its socket; with a `message` if it has taken the socket back",
+        ("program_version", "address"),
     ),
     Event.GUARD_REFUSED: About(
         "warning",
         "the guard refused a request, and changed nothing",
         ("rule", "path", "message"),
+    ),
+    Event.GUARD_ALLOWED: About(
+        "info", "the guard sends a write to the engine", ("write", "object", "path")
+    ),
+    Event.GUARD_WRITE_FAILED: About(
+        "info",
+        "the engine refused a write that the guard had allowed, or did not confirm it",
+        ("object", "path", "status"),
     ),
 }
 
@@ -431,6 +443,11 @@ FIELDS: Mapping[str, tuple[str, str]] = {
     "address": ("text", "where the bridge answers over HTTP, or the guard's socket"),
     "path": ("text", "the path of the request, shortened"),
     "rule": ("text", "the [rule of the guard](../explanation/guard.md#rules) that refused"),
+    "write": ("text", "`create`, `update` or `remove`; or `compare`, a guess of a secret's value"),
+    "object": ("text", "kind and name of what is written, as in `service shop_api`"),
+    "labels": ("text", "names of the labels that change, never their values"),
+    "references": ("text", "the Docker secrets that a service loses and gets, with their files"),
+    "status": ("number", "HTTP status of the engine's answer; 502 if there was none"),
     "record": ("record", "a record: see [Evidence](../how-to/what-an-auditor-asks.md)"),
     "receiver": ("text", "`url_file` of the receiver, never its URL"),
     "error": ("text", "type of the error and its traceback, without its message"),

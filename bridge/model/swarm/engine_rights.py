@@ -22,6 +22,13 @@ GUARDED = "VaultBridgeGuard"
 GUARD_RULE = "the guard's rule"
 """The words with which each refusal of the guard begins."""
 
+GUARD_WITHOUT_ENGINE = "the guard has no usable answer from"
+"""The words with which the guard says that it cannot reach the engine."""
+
+GUARD_ENGINE_HINT = (
+    "start the engine, or correct the guard's --engine and its access to that socket"
+)
+
 _PARTS = {"id": "[a-z0-9]{25}", "image": r"(?!.*\.\.)(%(2F|3A|40)|[A-Za-z0-9._-])+"}
 """Patterns of the path parameters. Only full ids pass: the engine also takes names and prefixes."""
 
@@ -63,6 +70,12 @@ class Right:
         if query.endswith(")?"):
             query = rf"(\?{self.query.removesuffix('?')})?"
         return f"^{prefix}{self.path.format(**_PARTS)}{query}$"
+
+
+def guard_rule_in(message: str) -> str | None:
+    """Return the name of the guard's rule that an error quotes; None for any other error."""
+    match = re.search(f"{GUARD_RULE} `([a-z]+)`", message)
+    return match[1] if match else None
 
 
 def config_filters(name: str) -> str:

@@ -34,7 +34,13 @@ from bridge.errors import (
     SwarmUnreachable,
 )
 from bridge.model.configuration.settings import DockerSettings, SshAddress
-from bridge.model.swarm.engine_rights import GUARD_RULE, VERSION, Right
+from bridge.model.swarm.engine_rights import (
+    GUARD_ENGINE_HINT,
+    GUARD_RULE,
+    GUARD_WITHOUT_ENGINE,
+    VERSION,
+    Right,
+)
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, Ending
@@ -173,6 +179,7 @@ class Connection:
             )
             with answer:
                 self._raise_if_denied(right, answer)
+                self._raise_if_guard_lacks_engine(answer)
                 if message := _error_message(answer):
                     raise requests.exceptions.HTTPError(message)
                 yield {}
@@ -226,6 +233,7 @@ class Connection:
                 answer = self._request_version(session)
                 ENGINE.add(_outcome(answer))
                 self._raise_if_denied(VERSION, answer)
+                self._raise_if_guard_lacks_engine(answer)
                 answer.raise_for_status()
                 self._version, self._version_confirmed_at = (
                     self._supported_version(answer.json()),
@@ -273,7 +281,15 @@ class Connection:
             message = f"{right} is not granted at {self._settings.host} ({detail})"
             raise NotGranted(message, hint=hint)
 
+    def _raise_if_guard_lacks_engine(self, answer: requests.Response) -> None:
+        """Raise ``SwarmUnreachable`` with the guard's own words; ``docker.host`` is right then."""
+        message = _error_message(answer)
+        if message.startswith(GUARD_WITHOUT_ENGINE):
+            raise SwarmUnreachable(message, hint=GUARD_ENGINE_HINT)
+
     def _engine_error(self, status: int, text: str) -> SwarmError:
+        if text.startswith(GUARD_WITHOUT_ENGINE):
+            return AnswerLost(text, hint=GUARD_ENGINE_HINT)
         if _VERSION_MISMATCH.search(text):
             return SwarmUnreachable(
                 f"the engine at {self._settings.host} refuses the API version that it names as"

@@ -1,0 +1,68 @@
+"""Describes an allowed write for the log, by names alone.
+
+The values of labels are left out too: a lease's id or an accessor lets its reader revoke it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.state_size import shortened
+from bridge.model.swarm.service import Reference
+
+_MAX_LABELS = 2000
+"""Characters for the names of labels. A state config has thousands, which the client chooses."""
+
+
+class Verb(StrEnum):
+    """The kind of a write. A comparison changes nothing, but is a guess of a secret's value."""
+
+    CREATE = "create"
+    UPDATE = "update"
+    REMOVE = "remove"
+    COMPARE = "compare"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Write:
+    """A write that the rules have allowed. The attributes are the fields of its log line.
+
+    Attributes:
+        object: Its kind and name, as in ``service shop_api``.
+        labels: The names of the labels that are set, changed or dropped.
+        references: The references that a service loses and gets.
+        message: Any other change.
+    """
+
+    write: Verb
+    object: str
+    labels: str = ""
+    references: str = ""
+    message: str = ""
+
+
+def changed_labels(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    """Return the names of the labels that differ."""
+    names = (name for name in sorted({*before, *after}) if before.get(name) != after.get(name))
+    return shortened(", ".join(names), _MAX_LABELS)
+
+
+def changed_references(
+    before: Sequence[Reference],
+    after: Sequence[Reference],
+    docker_secrets: Mapping[str, DockerSecret],
+) -> str:
+    """Return the references that differ, with the engine's names for their Docker secrets."""
+
+    def described(reference: Reference) -> str:
+        docker_secret = docker_secrets.get(reference.secret_id)
+        name = docker_secret.name if docker_secret else reference.secret_name
+        owner = f"{reference.uid}:{reference.gid}, mode {reference.mode:04o}"
+        return f"{name} as {reference.file_name} ({owner})"
+
+    lost = [f"loses {described(reference)}" for reference in before if reference not in after]
+    added = [f"gets {described(reference)}" for reference in after if reference not in before]
+    return "; ".join((*lost, *added))
