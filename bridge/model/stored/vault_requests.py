@@ -10,13 +10,20 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 
 from bridge.errors import NOT_UNDERSTOOD
-from bridge.model.text.times import instant
+from bridge.model.text.times import instant, moment
 from bridge.model.versions.labels import PREFIX
 
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
 
 KEPT_ANSWERS = 10
 """As many as Vault keeps versions by default."""
+
+KEPT_UNDONE = 5
+KEPT_FOR = 86400.0
+"""How many older answers are kept that are not ``done``, and for how many seconds.
+
+Otherwise a burst of requests would hide that some of them have had no effect.
+"""
 
 
 class RequestResult(StrEnum):
@@ -47,6 +54,11 @@ class Answer:
     by: str = ""
     at: str = ""
 
+    @property
+    def is_for_lost(self) -> bool:
+        """Whether it stands for versions that Vault dropped before they were read."""
+        return self.result == RequestResult.SKIPPED and not self.created
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestLog:
@@ -57,7 +69,7 @@ class RequestLog:
         after: A time on Vault's clock up to which everything is answered; empty until the path was
             first read. It only rises, so a restore of Vault brings no request back.
         path_created: The path's ``created_time`` when the last answer was given.
-        answers: The latest answers, oldest first.
+        answers: The latest answers, and recent ones that are not ``done``; oldest first.
         problem: Why Vault refuses to let the bridge read the path; empty if it does not.
         read_from: The label value that this was parsed from; None if there is no label.
     """
@@ -75,7 +87,7 @@ class RequestLog:
             self,
             after=max(self.after, answer.created or self.after, key=instant),
             path_created=path_created,
-            answers=(*self.answers, answer)[-KEPT_ANSWERS:],
+            answers=_kept((*self.answers, answer)),
             problem="",
         )
 
@@ -103,6 +115,15 @@ class RequestLog:
             )
         except NOT_UNDERSTOOD:
             return cls(read_from=text)
+
+
+def _kept(answers: tuple[Answer, ...]) -> tuple[Answer, ...]:
+    older, latest = answers[:-KEPT_ANSWERS], answers[-KEPT_ANSWERS:]
+    since = moment(latest[-1].at) - KEPT_FOR
+    undone = [a for a in older if a.result != RequestResult.DONE and moment(a.at) > since]
+    # Lost requests go last: nothing else shows that they were ever written.
+    kept = sorted(undone, key=lambda answer: answer.is_for_lost)[-KEPT_UNDONE:]
+    return (*(answer for answer in undone if answer in kept), *latest)
 
 
 def _read_answer(raw: dict[str, object]) -> Answer:

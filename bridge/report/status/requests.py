@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bridge.model.stored.vault_requests import RequestResult
 from bridge.model.text.times import largest_unit, moment
 from bridge.report.vault_status.requests import RequestsStatus, answer_line
 
@@ -11,6 +12,7 @@ RECENT = 86400.0
 """Seconds for which the table shows an answer."""
 
 MOST_SHOWN = 3
+"""Answers that are shown whatever their result; earlier ones only if they are not ``done``."""
 
 
 def request_lines(status: RequestsStatus | None, name: str, now: float) -> Iterator[str]:
@@ -22,5 +24,6 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
     recent = [answer for answer in status.answers if now - moment(answer.at) < RECENT]
     if name:
         recent = [answer for answer in recent if answer.request.partition(" ")[2] in ("", name)]
-    for answer in reversed(recent[:MOST_SHOWN]):
+    undone = [answer for answer in recent[MOST_SHOWN:] if answer.result != RequestResult.DONE]
+    for answer in reversed(recent[:MOST_SHOWN] + undone):
         yield f"In Vault, {largest_unit(now - moment(answer.at))} ago: {answer_line(answer)}"

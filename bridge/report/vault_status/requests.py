@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.configuration.settings import VaultSettings
-from bridge.model.stored.vault_requests import Answer, RequestLog
+from bridge.model.stored.vault_requests import KEPT_FOR, Answer, RequestLog
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 from bridge.model.vault.policy_rule import Rule
 
 REQUESTS = "requests"
@@ -19,7 +20,7 @@ class RequestsStatus:
     Attributes:
         state: ``Reading``, ``Starting``, ``Unreadable`` or ``Off``.
         message: Why the state is not ``Reading``.
-        summary: The latest answer in one line.
+        summary: The latest answer in one line, after those of that day for lost requests.
         answers: Newest first.
     """
 
@@ -40,9 +41,18 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
         path=log.path,
         state=state,
         message=message,
-        summary=answer_line(log.answers[-1]) if log.answers else "",
+        summary=_summary(log.answers),
         answers=log.answers[::-1],
     )
+
+
+def _summary(answers: tuple[Answer, ...]) -> str:
+    if not answers:
+        return ""
+    *earlier, latest = answers
+    since = moment(latest.at) - KEPT_FOR
+    lost = [answer for answer in earlier if answer.is_for_lost and moment(answer.at) > since]
+    return " ".join(map(answer_line, (*lost, latest)))
 
 
 def _state(log: RequestLog, *, configured: bool, has_state: bool) -> tuple[str, str]:
