@@ -15,7 +15,7 @@ from __future__ import annotations
 import contextlib
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -36,6 +36,7 @@ from bridge.model.cycle.leadership import (
     task_has_ended,
     write_seen,
 )
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import Seen
 from bridge.model.versions.labels import PREFIX
@@ -161,16 +162,17 @@ class Lease:
         sent_at = self._sent_at  # read once, since another thread may change it
         return sent_at is not None and self._clock() < sent_at + seconds
 
-    def report(self, unreadable: Seen) -> None:
-        """Store Vault's unreadable secrets with the lease; write at once if they have changed.
+    def report(self, unreadable: Seen, unchecked: Mapping[str, Unchecked] | None = None) -> None:
+        """Store unreadable and unchecked secrets with the lease; write at once after a change.
 
         Raises:
             SwarmError: No answer came; the next renewal writes it.
         """
         text = write_seen(unreadable) if unreadable else ""
-        if text == self._report:
+        holder = replace(self._me, unchecked=unchecked or {})
+        if (text, holder) == (self._report, self._me):
             return
-        self._report = text
+        self._report, self._me = text, holder
         if self._sent_at is not None:
             self._take()
 

@@ -225,6 +225,7 @@ class Loop:
 
     def run(self) -> None:
         """Run cycles until ``stop`` is called, backing off after errors."""
+        self._wiring.rechecks.keeps_running = True
         with (
             self.listening(),
             self._reconciler.watching(self._wakeup.ring),

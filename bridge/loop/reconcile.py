@@ -16,6 +16,7 @@ from bridge.decide.forecast import foresee
 from bridge.decide.only_planned import as_reviewed, only_planned
 from bridge.decide.remember import remember
 from bridge.decide.resolve import Asked, resolve
+from bridge.decide.unchecked import to_be_checked, with_unchecked
 from bridge.errors import SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
 from bridge.evidence.records import Author
@@ -259,6 +260,8 @@ class Reconciler:
             )
         )
         if leads:
+            checkable = to_be_checked(resolved.desired, world.swarm)
+            plan = with_unchecked(plan, self._wiring.rechecks.unchecked(checkable))
             self._write_problems(plan, world)
             plan = self._auditor.begin(world, plan)
         self._state_log.tell(plan)
@@ -361,8 +364,9 @@ class Reconciler:
         if self._wiring.must_not_act():
             return
         stored_refusals, instance = world.swarm.refusals, self._desired.instance
+        unchecked = {c.name: c.unchecked for c in plan.conditions if c.unchecked}
         with suppress(SwarmError):
-            self._wiring.lease.report(plan.seen)
+            self._wiring.lease.report(plan.seen, unchecked)
             if world.swarm.has_state:
                 write_refusals(self._wiring.swarm, instance, stored_refusals, plan.refusals)
 

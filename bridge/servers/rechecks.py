@@ -16,6 +16,7 @@ from typing import Any
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.runtime.clock import boot_clock
@@ -35,12 +36,14 @@ class _Login:
     Attributes:
         listed_at: When it was issued or last seen in the swarm, on the boot clock.
         accepted_by: The URL of the database that accepted it last; None if none has.
+        inconclusive: Whether the latest try proved nothing, as when the database is unreachable.
         refusal: The database's confirmed refusal; None if there is none.
     """
 
     fields: Mapping[str, Any] = field(repr=False)
     listed_at: float
     accepted_by: str | None
+    inconclusive: bool
     refusal: str | None = None
 
 
@@ -49,10 +52,14 @@ class Rechecks:
 
     Args:
         clock: Monotonic seconds.
+
+    Attributes:
+        keeps_running: Whether this process stays to repeat the logins, unlike ``sync``.
     """
 
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
         self._clock = clock
+        self.keeps_running = False
         self._wake: Callable[[], object] = lambda: None
         self._logins: dict[tuple[str, Identity], _Login] = {}
         self._due: dict[Precheck, float] = {}
@@ -60,7 +67,7 @@ class Rechecks:
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
-        """Call ``wake`` after each confirmed refusal until the block exits."""
+        """Call ``wake`` after each change of a result until the block exits."""
         self._wake = wake
         try:
             yield
@@ -77,7 +84,7 @@ class Rechecks:
         """Keep the login of a generation that is about to be stored."""
         login = {key: fields.get(key, "") for key in ("username", "password")}
         url = str(accepted_by) if accepted_by else None
-        self._logins[secret, identity] = _Login(login, self._clock(), url)
+        self._logins[secret, identity] = _Login(login, self._clock(), url, url is None)
 
     def refusals(
         self, secrets: Iterable[DesiredSecret], versions: Iterable[SecretVersion]
@@ -110,6 +117,19 @@ class Rechecks:
             self._start_if_due(precheck, logins, now)
         return refusals
 
+    def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, Unchecked]:
+        """Return why the logins of these generations are not watched, by secret name."""
+        causes: dict[str, Unchecked] = {}
+        for version in versions:
+            login = self._logins.get((version.secret, version.identity))
+            if not self.keeps_running:
+                causes[version.secret] = Unchecked.NO_BRIDGE
+            elif login is None:
+                causes[version.secret] = Unchecked.NO_PASSWORD
+            elif login.inconclusive:
+                causes.setdefault(version.secret, Unchecked.INCONCLUSIVE)
+        return causes
+
     def _start_if_due(self, precheck: Precheck, logins: Sequence[_Login], now: float) -> None:
         due = self._due.setdefault(precheck, now + precheck.every)
         running = self._threads.get(precheck)
@@ -122,15 +142,16 @@ class Rechecks:
         thread.start()
 
     def _try_all(self, precheck: Precheck, logins: Sequence[_Login]) -> None:
+        before = [login.inconclusive for login in logins]
         refused = [login for login in logins if _refusal(precheck, login)]
-        if not refused:
-            return
-        time.sleep(CONFIRM_AFTER)
+        if refused:
+            time.sleep(CONFIRM_AFTER)
         # The results are published together, so that a service gets all replacements in one update.
         confirmations = [_refusal(precheck, login) for login in refused]
         for login, refusal in zip(refused, confirmations, strict=True):
             login.refusal = refusal
-        self._wake()
+        if refused or before != [login.inconclusive for login in logins]:
+            self._wake()
 
 
 def _refusal(precheck: Precheck, login: _Login) -> str | None:
@@ -139,10 +160,10 @@ def _refusal(precheck: Precheck, login: _Login) -> str | None:
     try:
         refusal = log_in(precheck, login.fields, worked_before=login.accepted_by == url)
     except VaultRefused:
+        login.inconclusive = True
         return None
     if not refusal:
         login.accepted_by = url
-        return None
-    if login.accepted_by not in (None, url):
-        return None  # `precheck` was changed, and may name a server that never had the user
-    return refusal
+    # If `precheck` was changed, it may name a server that never had the user.
+    login.inconclusive = login.accepted_by not in (None, url)
+    return None if login.inconclusive else refusal or None

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason
 from bridge.model.text.times import instant
 from bridge.model.vault.view import Seen, Unusable, version_of
@@ -71,6 +72,7 @@ class Holder:
         seen: Its Vault errors, by secret name: why the current version cannot be used.
         watch_period: Seconds between its polls of each Vault path; 0 if not reported.
         ended: Whether this machine or the swarm shows that it has exited.
+        unchecked: Why its ``precheck`` does not watch a credential in use, by secret name.
     """
 
     id: str
@@ -82,12 +84,14 @@ class Holder:
     seen: Seen = field(default_factory=dict)
     watch_period: float = 0.0
     ended: bool = False
+    unchecked: Mapping[str, Unchecked] = field(default_factory=dict)
 
     def write(self) -> str:
         """Return the label's value."""
-        return json.dumps(
-            {key: getattr(self, key) for key in (*_KEYS, "container", "watch_period")}
-        )
+        raw = {key: getattr(self, key) for key in (*_KEYS, "container", "watch_period")}
+        if self.unchecked:
+            raw["unchecked"] = dict(self.unchecked)
+        return json.dumps(raw)
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> Holder | None:
@@ -99,7 +103,12 @@ class Holder:
             errors = read_seen(labels.get(SEEN, "{}"))
             period = float(raw.get("watch_period", 0.0))
             holder = cls(
-                **required, container=container, seen=errors, watch_period=period, ended=False
+                **required,
+                container=container,
+                seen=errors,
+                watch_period=period,
+                ended=False,
+                unchecked=_read_unchecked(raw.get("unchecked")),
             )
             instant(holder.at)
         except (ValueError, KeyError, TypeError):
@@ -124,6 +133,14 @@ class Holder:
     def goes_by(self, desired: Desired) -> bool:
         """Return whether the holder runs with exactly this configuration."""
         return self.configuration == desired.digest
+
+
+def _read_unchecked(raw: object) -> dict[str, Unchecked]:
+    """Parse a holder's causes. One that only a later release knows is still unchecked."""
+    if not isinstance(raw, dict):
+        return {}
+    known = {cause.value: cause for cause in Unchecked}
+    return {name: known.get(str(cause), Unchecked.INCONCLUSIVE) for name, cause in raw.items()}
 
 
 def write_seen(errors: Seen) -> str:

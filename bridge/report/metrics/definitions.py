@@ -192,6 +192,12 @@ ROTATION_LAG = _leader_metric(
 GENERATIONS = _leader_metric(
     "generations", "Generations of a leased secret whose credential is still valid.", "secret"
 )
+UNCHECKED = _leader_metric(
+    "credential_unchecked",
+    "For a secret with precheck: 1 where its credential in use is not checked, as after a restart"
+    " or while the database is unreachable, else 0.",
+    "secret",
+)
 LEASE_EXPIRES = _leader_metric(
     "lease_expires_timestamp_seconds",
     "When the credential of a generation expires unless it is renewed, in Unix time.",

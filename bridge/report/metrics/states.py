@@ -82,6 +82,11 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
         names.LAG, *_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags)
     )
     yield from _lease_gauges(conditions)
+    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
+    yield gauge(
+        names.UNCHECKED,
+        *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),
+    )
 
 
 def _state_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:

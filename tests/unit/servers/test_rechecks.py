@@ -9,6 +9,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import RETIRING
 from bridge.servers import rechecks
@@ -87,3 +88,22 @@ def test_the_login_of_a_retiring_generation_is_dropped(scene: Scene) -> None:
     scene.version = valid
     scene.refusals_after(60)
     assert not scene.worked_before
+
+
+def test_a_login_is_unchecked_while_tries_prove_nothing(scene: Scene) -> None:
+    scene.rechecks.keeps_running = True
+    assert scene.rechecks.unchecked([scene.version]) == {}
+    scene.answers = [UNREACHABLE, "", "denied"]
+    scene.refusals_after(60)
+    assert scene.rechecks.unchecked([scene.version]) == {"db": Unchecked.INCONCLUSIVE}
+    scene.refusals_after(60)
+    assert scene.rechecks.unchecked([scene.version]) == {}
+    scene.refusals_after(60, replace(PRECHECK, host="typo"))
+    assert scene.rechecks.unchecked([scene.version]) == {"db": Unchecked.INCONCLUSIVE}
+
+
+def test_another_process_has_no_password(scene: Scene) -> None:
+    restarted = rechecks.Rechecks()
+    assert restarted.unchecked([scene.version]) == {"db": Unchecked.NO_BRIDGE}
+    restarted.keeps_running = True
+    assert restarted.unchecked([scene.version]) == {"db": Unchecked.NO_PASSWORD}

@@ -1,0 +1,50 @@
+"""Marks the secrets whose credential ``precheck`` does not watch. It changes no decision.
+
+Only the leader knows which passwords it has, so it publishes the result with its lease.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.leadership import Holder
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+
+
+def to_be_checked(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:
+    """Yield the valid generations in use whose secret has a ``precheck``."""
+    for secret in desired.secrets:
+        if secret.precheck is None:
+            continue
+        for version in swarm.mirrors_of(desired.instance, secret.name):
+            is_valid = version.leased is not None and not version.leased.over
+            # The credential of a former source may be of another database.
+            if (
+                is_valid
+                and version.identity.source == secret.source
+                and version.id in swarm.used_ids
+            ):
+                yield version
+
+
+def with_unchecked(plan: Plan, causes: Mapping[str, Unchecked]) -> Plan:
+    """Return the plan with these causes, by secret name, in its conditions."""
+    if not causes:
+        return plan
+    conditions = (replace(c, unchecked=causes.get(c.name)) for c in plan.conditions)
+    return replace(plan, conditions=tuple(conditions))
+
+
+def as_leader_reports(
+    plan: Plan, holder: Holder | None, desired: Desired, swarm: SwarmView, now: float
+) -> Plan:
+    """Return a command's plan with the leader's causes. Without a leader, nothing is checked."""
+    if holder and holder.leads(now):
+        return with_unchecked(plan, holder.unchecked)
+    names = (version.secret for version in to_be_checked(desired, swarm))
+    return with_unchecked(plan, dict.fromkeys(names, Unchecked.NO_BRIDGE))
