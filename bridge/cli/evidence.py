@@ -324,6 +324,7 @@ def _open_verifier(
         from bridge.servers.vault import Vault
 
         with closing(Vault(configuration.settings.vault)) as vault:
+            vault.outlasts_rate_limits = True
             yield (
                 _transit_check(vault, audit.transit),
                 f"Vault at {configuration.settings.vault.address}",

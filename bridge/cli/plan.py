@@ -146,7 +146,7 @@ def asking(configuration: Configuration) -> Callable[[Sequence[Source]], VaultVi
         from bridge.servers.vault import Vault
         from bridge.sources.units import Units
 
-        with closing(Vault(configuration.settings.vault)) as vault:
+        with closing(Vault.for_command(configuration.settings.vault)) as vault:
             return look_at_vault(vault, Units(sources), time.time())
 
     return ask

@@ -347,10 +347,12 @@ def open_loop(
         rechecks: The logins that the previous loop kept for ``precheck``.
     """
     from bridge.loop.controller import Loop
+    from bridge.servers.vault import Vault
 
+    session = vault or Vault.for_command(configuration.settings.vault)
     loop = Loop(
         configuration,
-        vault=vault,
+        vault=session,
         pulse=heartbeat,
         publish=publish,
         unwritten=unwritten,
@@ -367,6 +369,8 @@ def open_loop(
         yield loop
     finally:
         loop.close()
+        if vault is None:
+            session.close()
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 

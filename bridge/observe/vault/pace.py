@@ -7,13 +7,17 @@ moment a lease is revoked or a single static role is rotated, so these have prio
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from math import inf
 
 from bridge.model.configuration.settings import Settings
 from bridge.model.vault.folder import Unit
+from bridge.model.vault.throttle import (  # noqa: F401 - earlier releases offer them here
+    HALF_LIFE,
+    LONGEST_GAP,
+    PAUSE,
+    Throttle,
+)
 from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
@@ -125,45 +129,3 @@ class RecentChanges:
             return None
         self._until = {source: until for source, until in self._until.items() if now < until}
         return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)
-
-
-PAUSE = 1.0
-"""Seconds without polling after a 429, the default interval of a rate limit quota."""
-
-HALF_LIFE = 30.0
-"""Seconds in which the enforced gap between two polls halves."""
-
-LONGEST_GAP = 8.0
-_SAMPLE = 8
-
-
-class Throttle:
-    """Halves the rate of polls at a 429, and lets it recover. Times are of any one clock."""
-
-    def __init__(self) -> None:
-        self._sent: deque[float] = deque(maxlen=_SAMPLE)
-        self._gap, self._since = 0.0, -inf
-        self._last_path = ""
-
-    def gap(self, now: float) -> float:
-        """Return the fewest seconds between two polls."""
-        return float(self._gap * 0.5 ** ((now - self._since) / HALF_LIFE))
-
-    def sent(self, now: float) -> None:
-        """Record that a poll was sent."""
-        self._sent.append(now)
-
-    def refused(self, api_paths: Iterable[str], now: float) -> bool:
-        """Record the API paths that were answered with 429; return whether polling slows down.
-
-        Requests that were in flight together count once. So do repeated refusals of one path, which
-        may have its own quota and must not stall the others (I8).
-        """
-        slowed = False
-        for api_path in api_paths:
-            if now - self._since >= (HALF_LIFE if api_path == self._last_path else PAUSE):
-                actual = (now - self._sent[0]) / len(self._sent) if self._sent else 0.0
-                self._gap = min(2 * max(actual, self.gap(now)), LONGEST_GAP)
-                self._since, slowed = now, True
-            self._last_path = api_path
-        return slowed

@@ -18,12 +18,13 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.events import Event
 from bridge.model.vault.folder import Apart, Unit
+from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.cache import Seen, VaultAnswers, is_away
-from bridge.observe.vault.pace import PAUSE, Load, RecentChanges, Throttle, pace_of
+from bridge.observe.vault.pace import Load, RecentChanges, pace_of
 from bridge.observe.vault.read import is_up_after, look_at
 from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
 from bridge.runtime.clock import Clock

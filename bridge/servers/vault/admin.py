@@ -42,7 +42,7 @@ class Admin:
         has_login_certificate = files and all(os.access(file, os.R_OK) for file in files)
         if settings.cert_file or not has_login_certificate:
             settings = replace(settings, auth=TokenFile(""))
-        self._http = Http(settings, RateLimit(settings.max_rps, boot_clock))
+        self._http = Http(settings, RateLimit(settings.max_rps, boot_clock, retries=True))
         self._token = token
 
     def close(self) -> None:

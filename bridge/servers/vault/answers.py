@@ -62,6 +62,7 @@ class HttpError(Exception):
         body: The parsed body; None if the answer does not come from Vault.
         retry_after: Seconds that the server asks to wait; 0 if it does not.
         location: Target of a redirect.
+        login_hint: After a 403: how to get a token with a further policy, if the bridge cannot.
     """
 
     def __init__(self, answer: requests.Response, body: Any, sent: Json | None = None) -> None:
@@ -82,6 +83,7 @@ class HttpError(Exception):
         wait = answer.headers.get("Retry-After", "")
         self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
         self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
+        self.login_hint = ""
         self.wants_tls = b"an HTTP request to an HTTPS server" in answer.content
 
     @property
@@ -91,6 +93,15 @@ class HttpError(Exception):
             return False
         server_error = self.status >= HTTPStatus.INTERNAL_SERVER_ERROR
         return server_error or self.status in _SERVER_WIDE or bool(_NOT_READY.search(self.text))
+
+    @property
+    def rate_limited(self) -> bool:
+        """Whether a rate limit refused the request; a quota of leases is none."""
+        return self.status == HTTPStatus.TOO_MANY_REQUESTS and self.passes
+
+    def with_login_hint(self, hint: str) -> str:
+        """Return the advice to grant a right, followed by what the token needs to get it."""
+        return "; ".join(filter(None, (hint, self.login_hint)))
 
     @property
     def behind(self) -> bool:
@@ -178,6 +189,7 @@ _PERMANENT = re.compile(
     r"|not renewing|token in different namespace|lease count quota exceeded"
     r"|no default issuer currently configured|unable to find PKI issuer"
     r"|while attempting to use issuer|not authorized to sign for this name"
+    r"|JSON [a-z ]+ exceeds allowed|value being too large"
 )
 """Refusals that come as a 500 or 429, but last until an operator acts."""
 

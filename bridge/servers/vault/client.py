@@ -65,16 +65,32 @@ class Vault:
         self.transit = Transit(self._session)
 
     @classmethod
+    def for_command(cls, settings: VaultSettings, clock: Callable[[], float] = boot_clock) -> Vault:
+        """Return a session that outlasts a rate limit, since a command has no next cycle."""
+        vault = cls(settings, clock)
+        vault.outlasts_rate_limits = True
+        return vault
+
+    @classmethod
     def with_token(cls, settings: VaultSettings, token: str) -> Vault:
         """Return a session on a user's token, which is never revoked; ``auth`` is ignored."""
         settings = replace(settings, auth=TokenFile(""))
-        return cls(settings, shared=_new_login(settings, boot_clock, token))
+        return cls(settings, shared=_new_login(settings, boot_clock, token, retries=True))
 
     @classmethod
     def without_token(cls, settings: VaultSettings) -> Vault:
         """Return a session for an agent or a proxy that adds its own token; ``auth`` is ignored."""
         settings = replace(settings, auth=TokenFile(""))
-        return cls(settings, shared=_new_login(settings, boot_clock, tokenless=True))
+        return cls(settings, shared=_new_login(settings, boot_clock, tokenless=True, retries=True))
+
+    @property
+    def outlasts_rate_limits(self) -> bool:
+        """Whether a request that meets a 429 is repeated, and later ones are slowed down."""
+        return self._limit.retries
+
+    @outlasts_rate_limits.setter
+    def outlasts_rate_limits(self, value: bool) -> None:
+        self._limit.retries = value
 
     @property
     def session(self) -> Session:
@@ -216,10 +232,15 @@ class Vault:
 
 
 def _new_login(
-    settings: VaultSettings, clock: Callable[[], float], token: str = "", *, tokenless: bool = False
+    settings: VaultSettings,
+    clock: Callable[[], float],
+    token: str = "",
+    *,
+    tokenless: bool = False,
+    retries: bool = False,
 ) -> tuple[RateLimit, Login]:
     """Return a login with its own connection, so that a caller can stop waiting for it."""
-    limit = RateLimit(settings.max_rps, clock)
+    limit = RateLimit(settings.max_rps, clock, retries=retries)
     http = Http(settings, limit)
     http.cancellation = http.cancellation.in_place()
     return limit, Login(http, settings.auth, clock, token, tokenless=tokenless)

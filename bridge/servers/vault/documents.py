@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,13 +16,19 @@ from bridge.model.vault.folder import Folder
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
 
+_TOO_MANY = re.compile(
+    r"refused JSON input due to high complexity"  # OpenBao
+    r"|JSON (object|array|input) exceeds allowed"  # Vault
+)
+"""The refusals of a document that would be accepted as one string."""
+
 
 class WrittenMeanwhile(VaultError):
     """A check-and-set write lost against a concurrent write."""
 
 
 class TooManyStrings(VaultError):
-    """A write exceeds OpenBao's ``max_request_json_strings``."""
+    """A write has more strings, entries or elements than the listener allows in a request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,8 +111,8 @@ class Documents:
         except HttpError as error:
             if "check-and-set parameter did not match" in error.text:
                 raise WrittenMeanwhile(f"somebody else has written {api_path}") from None
-            if "refused JSON input due to high complexity" in error.text:
-                raise TooManyStrings(f"{api_path} has too many strings for OpenBao") from None
+            if _TOO_MANY.search(error.text):
+                raise TooManyStrings(f"{api_path} has too many entries for one request") from None
             folder, denied = Folder("", self._mount, path.rpartition("/")[0]), "permission denied"
             raise refusal(
                 error, folder, api_path, capability, denied=denied, asked=api_path

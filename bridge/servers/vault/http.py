@@ -28,6 +28,7 @@ from hvac.utils import remove_nones
 
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
+from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, Ending
 from bridge.servers.vault.answers import HttpError, Json, outage, without_statement
@@ -53,6 +54,9 @@ INDEX_LIFE = 30.0
 CATCH_UP = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 """Pauses in seconds while a standby catches up."""
 
+QUOTA_TIMEOUT = 65.0
+"""Seconds for which a command waits while a quota refuses a mount; it outlasts one of a minute."""
+
 FORCED_TOKEN = (
     "the proxy or agent replaces every token with its own; set"  # noqa: S105 - a message
     ' `use_auto_auth_token = true` there instead of "force"'
@@ -71,6 +75,10 @@ _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+"
 class RateLimit:
     """Spaces the requests of all connections to one Vault, and holds their shared state.
 
+    Args:
+        retries: Whether a request that meets a 429 is repeated, and later ones are slowed down.
+            A command needs that. A running bridge slows its polls instead, and no renewal.
+
     Attributes:
         clock: Monotonic seconds.
         limited: API paths of the latest requests that met a rate limit.
@@ -78,7 +86,12 @@ class RateLimit:
         proxied: Whether `vault proxy` or `vault agent` has answered.
     """
 
-    def __init__(self, max_rps: float, clock: Callable[[], float]) -> None:
+    def __init__(
+        self, max_rps: float, clock: Callable[[], float], *, retries: bool = False
+    ) -> None:
+        self.retries = retries
+        self._throttle = Throttle()
+        self._refused_since: dict[str, float] = {}
         self._gap = 1.0 / max_rps
         self.clock = clock
         self.limited: deque[str] = deque(maxlen=16)
@@ -92,8 +105,32 @@ class RateLimit:
         with self._lock:
             now = self.clock()
             slot = max(now, self._next_slot)
-            self._next_slot = slot + self._gap
+            self._throttle.sent(slot)
+            self._next_slot = slot + max(self._gap, self._throttle.gap(slot))
         return slot - now
+
+    def slow_down(self, api_path: str, retry_after: float) -> bool:
+        """Delay the next slots after a 429; return whether to repeat the request."""
+        if not self.retries:
+            return False
+        with self._lock:
+            now = self.clock()
+            # By mount, so that a quota which never yields is not waited out once for each path.
+            since = self._refused_since.setdefault(_mount_of(api_path), now)
+            resume_at = now + max(PAUSE, retry_after)
+            if resume_at > since + QUOTA_TIMEOUT:
+                return False
+            self._throttle.refused([api_path], now)
+            self._next_slot = max(self._next_slot, resume_at)
+        return True
+
+    def record_admitted(self, api_path: str) -> None:
+        """Record that a request has met no rate limit."""
+        self._refused_since.pop(_mount_of(api_path), None)
+
+
+def _mount_of(api_path: str) -> str:
+    return api_path.partition("/")[0]
 
 
 class Api(JSONAdapter):
@@ -211,14 +248,18 @@ class Http:
         pauses = iter(CATCH_UP if "X-Vault-Index" in headers else ())
         while True:
             answer = self._exchange(method, f"v1/{place}", headers, json, write=write)
+            if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
+                self._limit.record_admitted(place)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 VAULT.add(Ending.DONE)
                 return self._parse_success(answer, place, write=write, parse=parse)
             refused = HttpError(answer, _json_or_none(answer), json)
             VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
-            if not (refused.behind and (pause := next(pauses, 0.0))):
+            # In both cases nothing was done, so a write may be repeated too.
+            if refused.behind and (pause := next(pauses, 0.0)):
+                self.cancellation.sleep(pause)
+            elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
                 raise self._error_for(refused, place, write=write)
-            self.cancellation.sleep(pause)  # nothing was done, so a write may be repeated too
 
     def _headers(self, api_path: str, token: str) -> dict[str, str]:
         headers = {"X-Vault-Token": token} if token else {}

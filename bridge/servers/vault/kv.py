@@ -92,7 +92,9 @@ class Kv:
             return VaultRefused(
                 Reason.PERMISSION_DENIED,
                 f"the bridge's token may not read {path}",
-                hint="; or ".join(filter(None, (self._suggest_path(path), grant))),
+                hint=error.with_login_hint(
+                    "; or ".join(filter(None, (self._suggest_path(path), grant)))
+                ),
             )
         if error.not_found:
             return missing(error, path) or self._path_missing(path)

@@ -308,4 +308,5 @@ def _custody_hint(error: HttpError) -> str:
         return f"set `token_type=service` {_ON_LOGIN_ROLE}"
     if "restricted use token" in error.text:
         return f"set `token_num_uses=0` {_ON_LOGIN_ROLE}"
-    return "`vault-bridge policy` prints the role and what the bridge's token needs for it"
+    hint = "`vault-bridge policy` prints the role and what the bridge's token needs for it"
+    return error.with_login_hint(hint)

@@ -22,6 +22,7 @@ from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, Va
 from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
 from bridge.model.text.times import instant
 from bridge.servers.vault.credential import Credential, Files, text_of
+from bridge.servers.vault.denials import Denials
 from bridge.servers.vault.http import Api, Http, HttpError, Json
 
 LOCKOUT = 960.0
@@ -75,6 +76,7 @@ class _Token:
         ttl: Seconds from ``sent``; 0 if it does not expire.
         whole: The initial TTL. If a renewal grants less, the token has reached its maximum.
         role: The AppRole's name, if Vault reports it.
+        policies: The names of its policies, if it comes from a login.
         unknown: Whether its lookup failed, so that its TTL is unknown.
     """
 
@@ -84,6 +86,7 @@ class _Token:
     renewable: bool = False
     whole: float = 0.0
     role: str = ""
+    policies: frozenset[str] = frozenset()
     unknown: bool = False
 
     @property
@@ -115,6 +118,7 @@ class Login:
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
         has_children: Whether credentials would be revoked together with the token.
+        denials: The requests that Vault denies to this login.
         provisional: Accessors of custody tokens that a proxy may have renewed, and we have not.
     """
 
@@ -138,6 +142,8 @@ class Login:
         self._last_denial: tuple[Files, float, LoginRefused] | None = None
         self.has_children = False
         self.provisional: set[str] = set()
+        self.denials = Denials()
+        self._relogin_obstacle = ""
         self._lookup_forbidden = False
         self._next_try = 0.0
         self.count = 0
@@ -282,6 +288,60 @@ class Login:
             )
         self._lookup_forbidden = True
 
+    def replace_if_denied(self, token: str, request: str) -> bool:
+        """Log in again if a request has been denied for a while; return whether the token is new.
+
+        The present token stays unless the new one has other policies. A failure is no error, since
+        that token still serves all other requests.
+        """
+        with self._lock:
+            current = self._token
+            if current is None or current.text != token or not self._auth.logs_in:
+                return False
+            if not self.denials.record(request, self._clock()):
+                return False
+            try:
+                self._relogin_obstacle = self._why_no_further_login()
+                return not self._relogin_obstacle and self._replace_if_policies_differ(current)
+            except LoginRefused:
+                self._relogin_obstacle = "Vault refuses the credential: put a fresh one in place"
+            except VaultUnreachable:
+                pass  # a later denial tries again
+            return False
+
+    def _why_no_further_login(self) -> str:
+        if self.has_children:
+            return "custody tokens would expire with this one: make their token role `orphan`"
+        if self._credential.read() != self._token_files:
+            return ""  # somebody has put a fresh credential in place
+        secret_id = self._look_up_secret_id()
+        if secret_id is not None and secret_id.get("secret_id_num_uses") != 0:
+            # The next start needs the uses that are left. One without any is not found.
+            return "the secret id has limited uses or has expired: put a fresh one in place"
+        return ""
+
+    def _replace_if_policies_differ(self, current: _Token) -> bool:
+        files = self._usable_files()
+        fresh = self._request_token(files, self._clock())
+        if files == self._token_files and fresh.policies == current.policies:
+            self._revoke(fresh.text)
+            return False
+        self._token = self._adopt(fresh, files)
+        return True
+
+    @property
+    def new_token_hint(self) -> str:
+        """The step that gets a further policy into the token; empty if the bridge takes it."""
+        if self._credential.tokenless:
+            step = "restart the agent or proxy"
+        elif self._credential.given:
+            step = "log in again"
+        elif not self._auth.logs_in:
+            step = f"put a new token into {self._credential.names[0]}"
+        else:
+            step = self._relogin_obstacle
+        return f"a further policy needs a new login ({step})" if step else ""
+
     @property
     def role(self) -> str:
         """Name of the AppRole of the login, if Vault has reported it."""
@@ -293,16 +353,25 @@ class Login:
         Raises:
             VaultError: As ``token``.
         """
-        token = self.token()
+        self.token()
+        expiration = str((self._look_up_secret_id() or {}).get("expiration_time", _NEVER))
+        try:
+            return None if expiration == _NEVER else instant(expiration) / 1e9
+        except ValueError:
+            return None
+
+    def _look_up_secret_id(self) -> Json | None:
+        """Return the secret id's data: empty if Vault has none, None if Vault does not say."""
         if self._auth.secret_id is None or not self.role:
             return None
-        api = self._http.api(token).approle
+        api = self._http.api(self.token()).approle
         try:
             with self._lock:
                 answer = api.read_secret_id(self.role, self._credential.secret_id, self._auth.mount)
-            expiration = str(answer["data"]["expiration_time"])
-            return None if expiration == _NEVER else instant(expiration) / 1e9
-        except (HttpError, NotVault, KeyError, TypeError, ValueError):
+            return dict(answer["data"]) if answer else {}
+        except HttpError as error:
+            return {} if error.not_found else None
+        except (NotVault, KeyError, TypeError, ValueError):
             return None
 
     def another(self) -> Json:
@@ -349,17 +418,25 @@ class Login:
                 self._token, self._next_try = looked_up, 0.0
 
     def _log_in(self) -> _Token:
-        files = self._credential.read()
-        if not files:
-            raise self._credential.unreadable()
-        self._respect_lockout(files)
+        files = self._usable_files()
         sent = self._clock()
         if self._auth.logs_in:
             token = self._request_token(files, sent)
         else:
             token = self._look_up_token(text_of(files[0]), sent)
+        return self._adopt(token, files)
+
+    def _usable_files(self) -> Files:
+        files = self._credential.read()
+        if not files:
+            raise self._credential.unreadable()
+        self._respect_lockout(files)
+        return files
+
+    def _adopt(self, token: _Token, files: Files) -> _Token:
         self._token_files, self._refused_files, self._refusal_times = files, None, ()
-        self._next_try = sent + 1.0 if token.unknown else 0.0
+        self._next_try = token.sent + 1.0 if token.unknown else 0.0
+        self._relogin_obstacle = ""
         self.count += 1
         return token
 
@@ -396,6 +473,7 @@ class Login:
                 renewable=renewable,
                 whole=ttl,
                 role=role,
+                policies=frozenset(answer.get("policies") or ()),
             )
         except (KeyError, TypeError, ValueError, AttributeError):
             raise VaultUnreachable("Vault's answer to the login is not understood") from None

@@ -1,4 +1,4 @@
-"""Sends requests with the bridge's token. It retries reads, and replaces a token that has died."""
+"""Sends requests with the bridge's token, retries reads, and replaces a dead or denied token."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Session:
         patient: bool = False,
         **options: Any,
     ) -> Any:
-        call = partial(self.http.request, method, api_path, body, **options)
+        call = partial(self._request, method, api_path, body, **options)
         if not patient:
             return self._with_token(call)
         retrying = Retrying(
@@ -79,6 +79,25 @@ class Session:
             reraise=True,
         )
         return retrying(self._with_token, call)
+
+    def _request(
+        self, method: str, api_path: str, body: Json | None, *, token: str, **options: Any
+    ) -> Any:
+        """Send a request; after a lasting 403, repeat it if a new login has other policies."""
+        send = partial(self.http.request, method, api_path, body, **options)
+        request = f"{method} {api_path}"
+        try:
+            answer = send(token=token)
+        except HttpError as error:
+            if not error.forbidden:
+                self.login.denials.forget(request)
+                raise
+            if not self.aside(lambda: self.login.replace_if_denied(token, request)):
+                error.login_hint = self.login.new_token_hint
+                raise
+            answer = send(token=self.token())
+        self.login.denials.forget(request)
+        return answer
 
     # Methods of earlier releases.
     read_once = partialmethod(_send, "get")
@@ -173,6 +192,7 @@ def updating(ignore: str = "") -> Iterator[None]:
         if error.forbidden:
             message = f"the bridge's token may not use {error.place}"
             hint = f'grant `update` on "{error.place}": `vault-bridge policy` has the line'
+            hint = error.with_login_hint(hint)
             raise VaultRefused(Reason.PERMISSION_DENIED, message, hint=hint) from None
         message = f"Vault answered {error.text} at {error.place}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint=remedy(error)) from None
@@ -201,7 +221,7 @@ def refusal(
         return VaultRefused(
             Reason.PERMISSION_DENIED,
             denied or f"the bridge's token may not use {api_path}",
-            hint=f'grant `{capability}` on "{api_path}"',
+            hint=error.with_login_hint(f'grant `{capability}` on "{api_path}"'),
         )
     if error.not_found:
         not_found = f"there is nothing at {api_path} in Vault"
