@@ -146,6 +146,7 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
         secrets=secrets,
         service=service,
         issuer=outcome.action.issuer if isinstance(outcome.action, MintGeneration) else "",
+        request=outcome.action.request if isinstance(outcome.action, MintGeneration) else "",
     )
 
 

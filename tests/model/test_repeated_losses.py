@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from tests.model.test_leased import LeasedModel
+import pytest
+
+from bridge.model.reasons import Reason
+from tests.model.test_leased import LeasedModel, at_rest
 
 
 def test_password_that_vault_rotates_on_time_does_not_count_as_a_loss() -> None:
@@ -29,4 +32,39 @@ def test_password_that_vault_rotates_on_time_does_not_count_as_a_loss() -> None:
     model.resume_all()
     model.rolled_back_by_hand(name="a")
     model.all_credentials_are_lost(first="mq", gap=2)
+    model.time_passes(times=10)
+    assert len(model.look().mirrors_of("default", "db")[0].leased.vanished) == 2
     model.teardown()
+
+
+def _paused_by_losses(**more: object) -> LeasedModel:
+    model = at_rest(["rollback", "pause"], crashes=True, **more)
+    model.somebody_keeps_revoking("db", 3, 12)
+    assert Reason.LEASE_UNSTABLE in {hold.reason for hold in model.plan.holds}
+    return model
+
+
+def _newest_is_valid(model: LeasedModel) -> bool:
+    return model.is_valid(model.look().mirrors_of("default", "db")[0])
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static"])
+def test_services_recover_by_themselves_after_any_number_of_losses(kind: str) -> None:
+    model = _paused_by_losses(kind=kind)
+    model.somebody_keeps_revoking("db", 6, 15)
+    model.seconds_pass(200)
+    assert model.is_reported_synced("db")
+
+
+def test_write_to_rotate_on_ends_the_pause() -> None:
+    model = _paused_by_losses()
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(1)
+    assert _newest_is_valid(model)
+
+
+def test_replacement_of_another_credential_of_the_service_ends_the_pause() -> None:
+    model = _paused_by_losses()
+    model.somebody_revokes("mq", 0, custody=False)
+    model.time_passes(3)
+    assert _newest_is_valid(model)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, due_of
+from bridge.decide.credentials.losses import repeated_losses
 from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.replacing import with_company, with_mint, with_shared_retries
 from bridge.decide.credentials.split import split_credentials
@@ -153,6 +154,8 @@ def look_after_leases(
             due = due_of(target, _in_force(target, leased, context.swarm), context)
         of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
         decisions.append(of_leases)
+        if notice := repeated_losses(of_secret, context):
+            decisions.append(Decision(notices=(notice,)))
     decision = _one_end_per_credential(total(decisions), context.swarm)
     opening = opening_of(context.rollout.windows, context.now)
     decision += Decision(

@@ -73,16 +73,16 @@ def mint(
     if newest is None and isinstance(document, StaticDocument):
         role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
-    labels |= _requester_labels(target, newest, reason, context)
     if isinstance(document, StaticDocument) and (written := _last_request(target, context)):
         labels[REQUESTS_AFTER] = written
+    requester_labels = _requester_labels(target, newest, reason, context)
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
         version=number,
         content=secret.content,
         docker_name=docker_name,
-        labels=labels,
+        labels=labels | requester_labels,
         reason=reason,
         why=why,
         role=role,
@@ -91,6 +91,7 @@ def mint(
         untried=bool(generations)
         and not any(lasts(generation, context) for generation in generations),
         issuer=_issuer_fingerprint(document),
+        request=" ".join(requester_labels.values()),
     )
 
 

@@ -14,15 +14,10 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
+from bridge.decide.credentials import losses
 from bridge.decide.credentials.crashes import crashes_go_on
-from bridge.decide.credentials.due import Due, asks_again, due_of, standby_of
-from bridge.decide.credentials.issue import (
-    VANISHED_WITHIN,
-    is_new_revocation,
-    lasts,
-    mint,
-    recently_vanished,
-)
+from bridge.decide.credentials.due import Due, asked_in_vault, asks_again, due_of, standby_of
+from bridge.decide.credentials.issue import lasts, mint
 from bridge.decide.credentials.stage import (
     Generation,
     Stage,
@@ -61,8 +56,14 @@ LAST_TRIES = (1, 1 / 2, 1 / 16)
 CRASH_PAUSE = 1200.0
 """Seconds before the next try if a generation has not cured a crash loop; it doubles each time."""
 
-MOST_VANISHED = 2
-"""Leases that are replaced automatically if they vanish within ``VANISHED_WITHIN``."""
+MOST_VANISHED = losses.MOST_VANISHED
+"""The name under which this limit was released."""
+
+_SHARED_RETRIES = {
+    Reason.ROLL_FAILED: Reason.NEW_GENERATION,
+    Reason.LEASE_UNSTABLE: Reason.LEASE_VANISHED,
+}
+"""The holds that yield to another secret's replacement, each with the reason for issuing then."""
 
 Answer = tuple[Reason, str] | Hold | None
 """The reason and text for issuing now; a hold if one is wanted but must wait; None if unwanted."""
@@ -122,9 +123,11 @@ def _decide_successor(
     cornered = _is_cornered(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
-    has_failed = failed(newest) or cornered or _is_stranded(generations, context)
-    if has_failed and not request_reason and not asks_again(target, newest, due, context.vault):
-        return _after_failure(generations, live, context)
+    if failed(newest) or cornered or _is_stranded(generations, context):
+        if requested := _requested_in_lockout(target, generations, request_reason, context):
+            return requested
+        if not request_reason and not asks_again(target, newest, due, context.vault):
+            return _after_failure(generations, live, context)
 
     # Services are left with no credential that works, so no window or open rotation counts.
     lost = _lost_generation(generations, live)
@@ -148,6 +151,19 @@ def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
     if request.why:
         return f"an operator asked for it: {request.why}"
     return "an operator asked for it"
+
+
+def _requested_in_lockout(
+    target: Target, generations: Sequence[Generation], request_reason: str | None, context: Context
+) -> tuple[Reason, str] | None:
+    """Answer a request at once if a service is locked out: no window or open rotation counts."""
+    if not _is_locked_out(_in_use_by_servers(generations, context.swarm)):
+        return None
+    if request_reason:
+        return Reason.ROTATION_ASKED, request_reason
+    if request := asked_in_vault(target, generations[0].mirror, context.vault):
+        return Reason.ROTATION_DUE, f"a write to {request.path} requested it"
+    return None
 
 
 def _pause_hold(
@@ -256,11 +272,11 @@ def with_shared_retries(
             served |= locked_out[target.secret.name]
     for index, target in enumerate(targets):
         name = target.secret.name
-        awaits_retry = target.hold and target.hold.reason == Reason.ROLL_FAILED
-        if awaits_retry and not served.isdisjoint(locked_out.get(name, ())):
+        reason = _SHARED_RETRIES.get(target.hold.reason) if target.hold else None
+        if reason and not served.isdisjoint(locked_out.get(name, ())):
             why = "a service has lost it together with another credential, which is replaced now"
             targets[index] = _with_new_generation(
-                replace(target, hold=None), generations[name], Reason.NEW_GENERATION, why, context
+                replace(target, hold=None), generations[name], reason, why, context
             )
     return targets
 
@@ -382,7 +398,8 @@ def _next_try(
         times.append(failed_at + timeout)  # services have nothing to roll back to
     if _is_locked_out(in_use):
         # All secrets try at the same moments: a service that lost two needs both in one update.
-        times.append(failed_at + timeout - failed_at % timeout)
+        period = min(timeout, losses.LONGEST_PAUSE)
+        times.append(failed_at + period - failed_at % period)
     return min(times, default=inf)
 
 
@@ -449,18 +466,13 @@ def _after_loss(
 def _after_vanishing(
     target: Target, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Replace a vanished credential at once, unless that keeps happening."""
-    name, source = target.secret.name, target.secret.source
+    """Replace a vanished credential: after a pause if that keeps happening, and nobody asks."""
     why = why_vanished(lost)
-    if source.is_renewed_by_vault:
+    if target.secret.source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, why  # Vault rotates a single static role by design
-    recent = recently_vanished(newest, context)
-    if len(recent) >= MOST_VANISHED and is_new_revocation(lost, newest, context):
-        # Somebody may be revoking them on purpose, and each replacement restarts the services.
-        first_vanished = context.memory.since(newest.id, moment(recent[0]), context.now)
-        until = first_vanished + VANISHED_WITHIN
-        message = f"{why}, for the third time within an hour: is somebody revoking them?"
-        return Hold(secret=name, reason=Reason.LEASE_UNSTABLE, message=message, until=until)
+    pause = losses.pause_after_loss(lost, newest, context)
+    if pause and not asked_in_vault(target, newest, context.vault):
+        return pause
     return Reason.LEASE_VANISHED, why
 
 

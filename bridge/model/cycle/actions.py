@@ -109,6 +109,7 @@ class MintGeneration:
         aliased: Whether the value is kept in memory for the secret's aliases.
         issuer: For certificates: a string that changes with the issuer and its chain; otherwise
             empty.
+        request: A string that changes with each request that it answers; empty without any.
     """
 
     secret: str
@@ -125,6 +126,7 @@ class MintGeneration:
     untried: bool = False
     aliased: bool = False
     issuer: str = ""
+    request: str = ""
 
     @property
     def summary(self) -> str:

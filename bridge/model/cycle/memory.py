@@ -12,6 +12,7 @@ from enum import StrEnum
 from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.versions.source import Identity
 
@@ -87,6 +88,7 @@ class Backoff:
         secrets: Names of the action's secrets.
         service: The name of the service that the action updates; empty if none.
         issuer: As in ``MintGeneration``. A different issuer cancels the backoff.
+        request: As in ``MintGeneration``. A new request cancels the backoff.
     """
 
     tries: int
@@ -98,6 +100,7 @@ class Backoff:
     secrets: tuple[str, ...] = ()
     service: str = ""
     issuer: str = ""
+    request: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,6 +217,7 @@ class Outcome:
         reason: The cause of a failure; ``TRYING_AGAIN`` if nothing more specific is known.
         set_aside: Why ``precheck`` quarantined a new credential; empty if it did not.
         content_dates: The dates with which a version was created; None if all its content is new.
+        created: The Docker secret that commits the version that the action created, if any.
     """
 
     action: Action
@@ -223,3 +227,4 @@ class Outcome:
     reason: Reason = Reason.TRYING_AGAIN
     set_aside: str = field(default="", kw_only=True)
     content_dates: ContentDates | None = field(default=None, kw_only=True)
+    created: DockerSecret | None = field(default=None, kw_only=True, compare=False)

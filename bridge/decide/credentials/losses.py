@@ -1,0 +1,58 @@
+"""Count the credentials that somebody else invalidated, and pace their replacements.
+
+Each replacement restarts services, so repeated losses lengthen the pause between two of them. The
+pause stays short, because those services have no working credential meanwhile (I17).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.issue import is_new_revocation, recently_vanished
+from bridge.decide.credentials.stage import Generation, why_vanished
+from bridge.model.backoff import backoff_delay
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import moment, timestamp
+
+MOST_VANISHED = 2
+"""Losses within ``VANISHED_WITHIN`` that are replaced without any pause."""
+
+FIRST_PAUSE = 30.0
+LONGEST_PAUSE = 180.0
+"""Seconds between two replacements after that; the pause doubles with each further loss."""
+
+
+def pause_after_loss(lost: Generation, newest: SecretVersion, context: Context) -> Hold | None:
+    """Return the hold that delays the replacement of a lost generation; None if it is due."""
+    earlier = recently_vanished(newest, context)
+    if len(earlier) < MOST_VANISHED or not is_new_revocation(lost, newest, context):
+        return None
+    losses = len(earlier) + 1
+    replaced_at = context.memory.since(newest.id, moment(earlier[-1]), context.now)
+    until = replaced_at + backoff_delay(losses - MOST_VANISHED, FIRST_PAUSE, LONGEST_PAUSE)
+    if until <= context.now:
+        return None
+    message = (
+        f"{why_vanished(lost)}; {_describe(losses)} The next generation is made at"
+        f" {timestamp(until)}, or at once with `vault-bridge rotate {newest.secret}`"
+    )
+    return Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=message, until=until)
+
+
+def repeated_losses(generations: Sequence[Generation], context: Context) -> Hold | None:
+    """Return the notice of repeated losses, which stays after they were replaced.
+
+    Losses that come minutes apart are replaced at once, so no hold would ever report them.
+    """
+    newest = generations[0].mirror
+    losses = len(recently_vanished(newest, context))
+    if losses <= MOST_VANISHED:
+        return None
+    return Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=_describe(losses))
+
+
+def _describe(losses: int) -> str:
+    return f"{losses} credentials were lost within an hour: is somebody revoking them?"
