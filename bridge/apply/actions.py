@@ -243,14 +243,14 @@ class Applier:
 
     def _store(self, action: CreateSecret, data: Data, labels: dict[str, str]) -> Outcome:
         try:
-            store(self._swarm, action, data, labels)
+            created = store(self._swarm, action, data, labels)
         except NameTaken:
             return self._compare_existing(action, data)
         except NotGranted:
             raise
         except SwarmRefused as error:
             return self._refused(action, Reason.SWARM_REFUSED, error.message)
-        return Outcome(action, Result.DONE)
+        return Outcome(action, Result.DONE, created=created)
 
     def _compare_existing(self, action: CreateSecret, data: Data) -> Outcome:
         """Return the outcome of a name clash: done if the existing secret is the intended one."""

@@ -8,7 +8,13 @@ from contextlib import suppress
 from bridge.errors import NotFound, SwarmRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
-from bridge.model.stored.docker_secret import StoredFile, first_labels, part_labels, part_names
+from bridge.model.stored.docker_secret import (
+    DockerSecret,
+    StoredFile,
+    first_labels,
+    part_labels,
+    part_names,
+)
 from bridge.model.versions.labels import SAME, UNCHANGED
 from bridge.servers.swarm import Swarm
 
@@ -18,8 +24,10 @@ Data = Mapping[str, Concealed]
 
 def store(
     swarm: Swarm, action: CreateSecret | MintGeneration, data: Data, labels: Mapping[str, str]
-) -> None:
-    """Create the Docker secrets of a version; only the last write commits it (I10).
+) -> DockerSecret:
+    """Create the Docker secrets of a version, and return the last one, which commits it (I10).
+
+    The engine's answer has no date, so the result has none either.
 
     Raises the errors of ``Swarm.create_secret``. A later cycle removes any parts left behind.
     """
@@ -29,7 +37,8 @@ def store(
         secret_id = swarm.create_secret(name, data[file], part_labels(labels, file), driver)
         parts[file] = StoredFile(secret_id, name)
     labels = first_labels(labels, files[0], parts)
-    swarm.create_secret(action.docker_name, data[files[0]], labels, driver)
+    secret_id = swarm.create_secret(action.docker_name, data[files[0]], labels, driver)
+    return DockerSecret(secret_id, action.docker_name, 0.0, labels)
 
 
 def holds(swarm: Swarm, files: Mapping[str, StoredFile], data: Data) -> bool:

@@ -225,11 +225,11 @@ class LeaseManager:
             # Keep the value first: the answer to the creation may be lost.
             self._values.keep(action.docker_name, data)
         try:
-            store(self._swarm, action, data, labels)
+            created = store(self._swarm, action, data, labels)
         except NameTaken:
             # Another bridge, or an earlier attempt of ours, created it with its own custody token.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
-        return Outcome(action, Result.DONE, set_aside=refusal or "")
+        return Outcome(action, Result.DONE, set_aside=refusal or "", created=created)
 
     # --- existing generations ---------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 from typing import Any
@@ -205,6 +205,13 @@ class OutageWatch:
         """Record a read of the swarm, which ends an outage."""
         self._knowledge.last_read = last_read
         self.record_success()
+
+    def record_outcome(self, outcome: Outcome) -> None:
+        """Record a generation that was just stored, since the next read may never come."""
+        last_read = self._knowledge.last_read
+        version = SecretVersion.read(outcome.created) if outcome.created else None
+        if last_read and version and version.leased:
+            self._knowledge.last_read = replace(last_read, created=(*last_read.created, version))
 
     def record_success(self) -> None:
         """Record that the swarm has answered a cycle."""

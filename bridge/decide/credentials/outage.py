@@ -1,7 +1,8 @@
 """Decide which leases to renew while the swarm cannot be used, and how long that helps.
 
 The context has the last read of the swarm and fresh answers of Vault. Only renewals follow from it:
-they need no leader, because repeating one does no harm.
+they need no leader, because repeating one does no harm. The first renewal of a custody token makes
+it permanent, which is safe once its Docker secret is known to exist.
 """
 
 from __future__ import annotations
@@ -14,9 +15,10 @@ from bridge.decide.decision import Decision
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import Annotate, Tend, TendGeneration, action_key
 from bridge.model.cycle.last_read import LastRead
-from bridge.model.cycle.plan import Plan, renews
+from bridge.model.cycle.plan import Plan, keeps_alive
 from bridge.model.reporting.outage import KeptCredential
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import ENDED, RETIRING
 from bridge.model.versions.source import Ending
@@ -45,28 +47,36 @@ def retired_by(plan: Plan) -> frozenset[str]:
 
 
 def versions_to_keep(last_read: LastRead, instance: str) -> list[SecretVersion]:
-    """Return the generations that services have, or may have got since the read."""
+    """Return the generations that services have, may have got since the read, or are yet to get."""
     swarm = last_read.swarm
     needed_ids = swarm.used_ids | swarm.back_ids
     kept: list[SecretVersion] = []
-    for version in swarm.mirrors:
+    for version in (*swarm.mirrors, *last_read.created):
         leased = version.leased
         if version.instance != instance or leased is None:
             continue
         if leased.over or version.id in last_read.retired:
             continue  # retiring is final
-        # A standby may have missed the start of the newest generation's rollout.
-        is_newest = version.id == swarm.mirrors_of(instance, version.secret)[0].id
-        if version.id in needed_ids or (is_newest and not version.quarantined):
+        if version.id in needed_ids or _may_be_on_its_way(version, swarm):
             kept.append(version)
     return kept
+
+
+def _may_be_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a rollout or a rollback may yet give a generation to a service."""
+    if version.withdrawn:
+        return False
+    for other in swarm.mirrors_of(version.instance, version.secret):
+        if version.order < other.order and other.good and not other.quarantined:
+            return False
+    return True
 
 
 def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
     """Return a generation's renewals that are due, and the times of its later ones."""
     generation = generation_of(version, context)
     decision, _ = tend(None, [generation], None, context, frozen=True)
-    chains = [chain for chain in decision.chains if renews(chain)]
+    chains = [chain for chain in decision.chains if keeps_alive(chain)]
     if _is_shortened(generation, context):
         # It is left to expire, but its custody token must not end it earlier.
         skipped = action_key(renew_lease(version))
