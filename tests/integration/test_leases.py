@@ -215,7 +215,7 @@ def test_sync_waits_for_vault_to_retry_a_revocation(lab: Lab, make: Make) -> Non
     assert leased.users() == {leased.credential()[0]}
 
 
-def test_vanished_lease_is_replaced_at_once_a_limited_number_of_times(lab: Lab, make: Make) -> None:
+def test_repeated_losses_of_a_lease_only_delay_its_replacement(lab: Lab, make: Make) -> None:
     leased = make()
     leased.first()
     leased.load(replicas=1, pause=1.0)
@@ -230,8 +230,9 @@ def test_vanished_lease_is_replaced_at_once_a_limited_number_of_times(lab: Lab, 
     leased.database.revoke(leased.lease(3))
     bridge.wait_for("held", reason="LeaseUnstable")
     assert leased.newest() == 3
-    lab.cli("rotate", lab.name("db"))  # an operator does not wait for the hour
+    leased.ask()  # a request does not wait for the pause
     leased.settle_on(4)
+    assert leased.can_login(leased.credential())
 
 
 @pytest.mark.acceptance

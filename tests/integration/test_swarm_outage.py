@@ -185,3 +185,26 @@ def test_a_standby_keeps_logins_working_without_a_quorum(tmp_path, nodes, vault,
         assert not load.refusals()
         assert db.newest() == 1
         assert len(db.users()) == 1
+
+
+def test_credential_that_was_stored_just_before_the_outage_is_renewed(lab, leased_database):
+    """Its custody token is still provisional, and no read of the swarm has shown it."""
+    db = leased_database(default_ttl="6s", provisional_ttl="8s")
+    _, engine = lab.through_proxies()
+    bridge = db.start()
+    lab.service("api", replicas=1, secrets=[(lab.name("db_v1"), "db")])
+    db.settle_on(1)
+
+    def cut_after_the_creation(exchange, phase):
+        if phase == Phase.AFTER and "/secrets/create" in exchange.path:
+            engine.hook = cut
+
+    engine.hook = cut_after_the_creation
+    db.ask()
+    bridge.wait_for("keeping_leases")
+    outlast_a_ttl(bridge)
+    outlast_a_ttl(bridge)  # two leases share the count
+    assert len(db.users()) == 2
+    engine.hook = no_trouble
+    db.settle_on(2)
+    assert db.can_login(db.credential())

@@ -299,6 +299,13 @@ class LeasedMachine(Promises):
         (second,) = LEASED.keys() - {first}
         self.somebody_revokes(second, 0, custody=False)
 
+    @step(name=NAMES, times=[3, 4, 6], gap=[8, 15])
+    def somebody_keeps_revoking(self, name: str, times: int, gap: int) -> None:
+        """I17: each replacement is revoked too."""
+        for _ in range(times):
+            self.somebody_revokes(name, 0, custody=False)
+            self.time_passes(gap)
+
     @step(name=NAMES, back=range(2))
     def a_user_is_lost(self, name: str, back: int) -> None:
         """The database is restored from an older dump; only a renewal reports that."""
@@ -398,7 +405,10 @@ class LeasedMachine(Promises):
 
     @step(times=[8, 30, 70], standby=EITHER)
     def the_swarm_is_away(self, times: int, standby: bool) -> None:
-        """No cycle finishes, maybe for longer than a TTL. Leases in use last until the deadline."""
+        """No cycle finishes, maybe for longer than a TTL. Leases last until the deadline.
+
+        That holds for those in use, and for each secret's newest, which services may yet get.
+        """
         self.cycle()
         if standby:
             self.process("standby").stand_by()
@@ -407,33 +417,42 @@ class LeasedMachine(Promises):
         versions = [v for v in view.mirrors if v.leased and v.leased.lease]
         retired = [self.credential(v) for v in versions if v.leased and v.leased.over]
         ends_of_retired = [life.ends for life in retired]
-        in_use = [v for v in versions if v.id in view.running_ids and self._is_renewable(v)]
+        newest = [own[0] for name in LEASED if (own := view.mirrors_of("default", name))]
+        wanted = view.running_ids | {v.id for v in newest if not v.withdrawn and not v.has_failed}
+        kept = [v for v in versions if v.id in wanted and self._is_renewable(v)]
         leases_before, swarm_writes = set(self.leases.history), len(self.swarm.writes)
         ended_by_bridge = self._ended_by_bridge()
         for _ in range(times):
             renewer.renew()
             deadlines = renewer.outage(0.0).deadlines
             self.tick()
-            for version in in_use:
+            for version in kept:
                 if not self.is_valid(version):
                     life = self.credential(version)
                     assert life.ends >= life.started + life.longest - 1.5, life
-                    assert deadlines[version.secret] <= self.clock() + 1, deadlines
+                    if version.id in view.running_ids:
+                        assert deadlines[version.secret] <= self.clock() + 1, deadlines
         assert [life.ends for life in retired] == ends_of_retired
         assert set(self.leases.history) == leases_before
         assert self._ended_by_bridge() == ended_by_bridge
         assert len(self.swarm.writes) == swarm_writes
         self._processes.pop("standby", None)
 
+    @step(name=NAMES, cycles=range(4), standby=EITHER)
+    def the_swarm_is_lost_during_a_rotation(self, name: str, cycles: int, standby: bool) -> None:
+        """The outage begins when a generation is just stored, provisional, or without a task."""
+        self.rotate(name, "", "")
+        self.time_passes(cycles)
+        self.the_swarm_is_away(70, standby)
+
     def _is_renewable(self, version: SecretVersion) -> bool:
-        """Return whether a lease is valid and not retired, and its custody token is permanent."""
+        """Return whether a lease is valid and not retired, and there is time to renew it."""
         assert version.leased
-        token = self.leases.tokens.get(version.leased.accessor)
-        is_permanent = token is not None and token.renewed is not None
-        if not self.leases.has_role(self.credential(version).role):
+        token, lease = self.leases.tokens.get(version.leased.accessor), self.credential(version)
+        if token is None or not self.leases.has_role(lease.role):
             return False
-        has_time = self.credential(version).ends > self.clock() + 1
-        return self.is_valid(version) and is_permanent and has_time and not version.leased.over
+        has_time = min(lease.ends, token.ends) > self.clock() + 1
+        return self.is_valid(version) and has_time and not version.leased.over
 
     def _ended_by_bridge(self) -> set[str]:
         return {life.id for life in self.leases.history.values() if life.by == "bridge"}

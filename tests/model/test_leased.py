@@ -51,6 +51,9 @@ RECOVERY = 2 * TIMEOUT + ONE_ROLL
 A running rollout times out, one backoff passes, and the next generation is rolled out.
 """
 
+LOSS_PAUSES = (0, 0, 0, 30, 60, 120, 180)
+"""Seconds between two replacements, by the number of a secret's credentials that were lost."""
+
 SPARE = 2
 """I14: credentials of a secret that are kept valid while nothing uses them."""
 
@@ -310,7 +313,7 @@ class LeasedModel(LeasedMachine):
             if self.crashes:
                 self.spoil(version.id)
         if users and not self.needs_people(name):
-            assert self.calm_for(name) <= RECOVERY, (version, users, self.plan)
+            assert self.calm_for(name) <= self.time_to_recover(), (version, users, self.plan)
         if self.crashes and (self.needs_people(name) or self.trouble_at.get(name) == self.clock()):
             self.troubled(*users)  # no other secret can be rolled out to them either
 
@@ -324,8 +327,13 @@ class LeasedModel(LeasedMachine):
         return self.clock() - max(self._outage_at, *own)
 
     def needs_people(self, name: str) -> bool:
-        """Return whether a lost credential stays lost: a pipeline's, or the third in an hour."""
-        return not self.is_issued_by_us(name) or self.revoked.count(name) >= 3
+        """Return whether a lost credential stays lost, as a pipeline's does."""
+        return not self.is_issued_by_us(name)
+
+    def time_to_recover(self) -> float:
+        """I17: repeated losses add a pause. Service ``b`` may need both secrets to recover."""
+        losses = max(map(self.revoked.count, LEASED))
+        return RECOVERY + LOSS_PAUSES[min(losses, len(LOSS_PAUSES) - 1)]
 
     def lease_was_renewed(self, life: Lease) -> None:
         """A lease in use expires before its maximum only if nobody could renew it."""
@@ -440,7 +448,7 @@ class LeasedModel(LeasedMachine):
 
     def services_recover(self) -> None:
         """Without help, no task is left on an invalid credential; else that is reported."""
-        self.seconds_pass(int(RECOVERY) + ONE_ROLL)  # ``tick`` runs the checks
+        self.seconds_pass(int(self.time_to_recover()) + ONE_ROLL)  # ``tick`` runs the checks
         view = self.look()
         for version in view.mirrors:
             users = view.services_by_secret.get(version.id, ())

@@ -48,3 +48,14 @@ def test_leader_revokes_a_retired_lease_that_a_cut_off_bridge_keeps_renewing() -
         renewer.renew()
         model.time_passes(5)
     assert not model.is_valid(former)
+
+
+@pytest.mark.parametrize("standby", [False, True])
+@pytest.mark.parametrize("cycles", range(3))
+def test_generation_without_a_task_is_renewed(cycles: int, standby: bool) -> None:
+    model = at_rest(["rollback", "pause"])
+    model.the_swarm_is_lost_during_a_rotation("db", cycles, standby)
+    model.seconds_pass(30)
+    newest = model.look().mirrors_of("default", "db")[0]
+    assert (newest.identity.version, model.is_valid(newest)) == (2, True)
+    assert model.is_reported_synced("db")

@@ -153,8 +153,8 @@ def test_missing_path_is_confirmed_by_another_read() -> None:
 def test_a_lease_that_the_bridge_knows_to_be_gone_is_not_doubted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The bridge waits for an operator, and looks the lease up again only now and then."""
-    twice = ",".join(timestamp(NOW - ago) for ago in (3000, 1000))
+    """The bridge pauses after repeated losses, and looks the lease up only now and then."""
+    twice = ",".join(timestamp(NOW - ago) for ago in (3000, 10))
     lost = generation_secret(3, labels={VANISHED: twice})
     world = leased_world([lost], [service_of("api", "db_v3")], {"db_v3": seen(Gone(), Gone())})
     monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: world.swarm)

@@ -21,6 +21,7 @@ from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown
 from bridge.model.versions.labels import RETIRING
@@ -63,6 +64,25 @@ def test_generations_in_use_and_the_newest_are_kept():
     assert not kept(swarm, "another")
 
 
+def test_generations_that_a_service_may_yet_get_are_kept():
+    """One has failed on another service, and the other awaits its turn behind it."""
+    suspect = {"vault-bridge.aside.id-api": Quarantine(By.SUSPECT, timestamp(NOW), "x").write()}
+    withdrawn = {"vault-bridge.aside": Quarantine(By.FAILURE, timestamp(NOW), "x").write()}
+    secrets = [
+        generation_secret(1),
+        generation_secret(2, good=False),
+        generation_secret(3, good=False, labels=suspect),
+        generation_secret(4, good=False, labels=withdrawn),
+    ]
+    assert kept(leased_world(secrets, [service_of("api", "db_v1")]).swarm) == {1, 2, 3}
+
+
+def test_generation_that_was_stored_after_the_read_is_kept():
+    swarm = leased_world([generation_secret(1)], [service_of("api", "db_v1")]).swarm
+    created = leased_world([generation_secret(2, good=False)], []).swarm.mirrors
+    assert kept(swarm, created=created) == {1, 2}
+
+
 def test_retiring_generation_is_not_kept_even_if_a_service_has_it():
     secret = generation_secret(1, labels={RETIRING: timestamp(NOW)})
     assert not kept(leased_world([secret], [service_of("api", "db_v1")]).swarm)
@@ -84,7 +104,7 @@ def test_retirement_counts_from_its_decision():
         (seen(DUE, TOKEN_DUE), [Tend.RENEW_CUSTODY, Tend.RENEW_LEASE]),
         (seen(life(100, 10, granted=30.0, renewed=True), TOKEN_DUE), [Tend.RENEW_CUSTODY]),
         (seen(life(100, 50, granted=120.0, renewed=True)), [Tend.RENEW_LEASE]),
-        (seen(DUE, custody(renewed=False)), []),
+        (seen(DUE, custody(renewed=False)), [Tend.MAKE_PERMANENT]),
         (seen(Gone()), []),
         (seen(AWAY, AWAY), []),
     ],

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from bridge.decide.remember import remember
 from bridge.model.configuration.desired import DesiredSecret, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
@@ -16,7 +17,7 @@ from bridge.model.cycle.actions import (
     TendGeneration,
     action_key,
 )
-from bridge.model.cycle.memory import Backoff, Memory
+from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
@@ -230,17 +231,73 @@ def test_vanished_lease_is_replaced_after_confirmation(view: GenerationView) -> 
     assert actions_of(second, MintGeneration)[0].labels[VANISHED] == timestamp(NOW)
 
 
-def test_third_vanished_lease_within_an_hour_is_not_replaced() -> None:
-    times = [timestamp(NOW - ago) for ago in (3000, 1000)]
-    secrets = [generation_secret(3, labels={VANISHED: ",".join(times)})]
-    plan = plan_for(secrets, "db_v3", {"db_v3": GONE}, memory=vanished_before("db_v3"))
+def _lost_again(*replaced_ago: float, **more: Any) -> Plan:
+    """Plan for the loss of ``db_v3``, after earlier losses were replaced some seconds ago."""
+    times = ",".join(timestamp(NOW - ago) for ago in replaced_ago)
+    secrets = [generation_secret(3, labels={VANISHED: times})]
+    return plan_for(secrets, "db_v3", {"db_v3": GONE}, memory=vanished_before("db_v3"), **more)
+
+
+@pytest.mark.parametrize(("earlier", "pause"), [(2, 30), (3, 60), (4, 120), (5, 180), (19, 180)])
+def test_repeated_losses_lengthen_the_pause_to_three_minutes(earlier: int, pause: int) -> None:
+    """I17."""
+    before = [3000 - number for number in range(earlier - 1)]
+    plan = _lost_again(*before, pause - 1)
     assert not issued_by(plan)
     hold = next(h for h in plan.holds if h.reason == Reason.LEASE_UNSTABLE)
-    assert hold.until == NOW + 600
-    requested = plan_for(
-        secrets, "db_v3", {"db_v3": GONE}, memory=vanished_before("db_v3"), **rotate(3)
-    )
-    assert issued_by(requested) == (4, Reason.ROTATION_ASKED)
+    assert hold.until == NOW + 1
+    assert issued_by(_lost_again(*before, pause)) == (4, Reason.LEASE_VANISHED)
+
+
+def test_any_request_ends_the_pause_after_repeated_losses() -> None:
+    assert issued_by(_lost_again(20, 10, **rotate(3))) == (4, Reason.ROTATION_ASKED)
+    written = timestamp(NOW - 1)
+    lives = {ROLE: LIVES, GO: KvDocument(written, 1, {1: KvVersion(written)})}
+    plan = _lost_again(20, 10, secret=leased("api", rotate_on=GO), lives=lives)
+    assert issued_by(plan) == (4, Reason.LEASE_VANISHED)
+
+
+@pytest.mark.parametrize(
+    ("ago", "reported"), [((3000, 2000, 1000), True), ((3700, 2000, 1000), False)]
+)
+def test_repeated_losses_are_reported_after_their_replacement(
+    ago: tuple[int, ...], reported: bool
+) -> None:
+    times = ",".join(timestamp(NOW - seconds) for seconds in ago)
+    plan = plan_for([generation_secret(4, labels={VANISHED: times})], "db_v4")
+    assert not plan.holds
+    assert (Reason.LEASE_UNSTABLE in {notice.reason for notice in plan.notices}) == reported
+
+
+def test_request_in_a_lockout_passes_a_closed_window() -> None:
+    """The newest generation is good for others; the service failed on it and lost its own."""
+    stranded = quarantine_label(By.SERVICE, "id-api", ago=0)
+    secrets = [generation_secret(1), generation_secret(2, labels=stranded)]
+    world = leased_world(secrets, [service_of("api", "db_v1")], {"db_v1": GONE}, **rotate(2))
+    desired = desired_of(secrets=[API], rollout=Rollout(windows=(Window.read("22:00-04:00"),)))
+    plan = plan_of(desired, world, vanished_before("db_v1"))
+    assert issued_by(plan) == (3, Reason.ROTATION_ASKED)
+
+
+def test_tries_in_a_lockout_are_at_most_three_minutes_apart() -> None:
+    labels = {TRIES: "9", **quarantine_label(By.SERVICE, "id-api", ago=0)}
+    secrets = [generation_secret(1), generation_secret(10, good=False, labels=labels)]
+    plan = plan_for(secrets, "db_v1", {"db_v1": GONE}, memory=vanished_before("db_v1"))
+    (hold,) = (hold for hold in plan.holds if hold.reason == Reason.ROLL_FAILED and hold.until)
+    assert hold.until == NOW + 180
+
+
+def test_a_new_request_ends_the_backoff_after_a_refusal_once() -> None:
+    def world_with(**requests: Any) -> Any:
+        services = [service_of("api", "db_v1")]
+        return leased_world([generation_secret(1)], services, {"db_v1": GONE}, **requests)
+
+    desired, memory = desired_of(secrets=[API]), vanished_before("db_v1")
+    for world in (world_with(), world_with(**rotate(1))):
+        (action,) = actions_of(plan_of(desired, world, memory), MintGeneration)
+        refusal = Outcome(action, Result.FAILED, "no", reason=Reason.PERMISSION_DENIED)
+        memory = remember(desired, memory, world, [refusal], NOW)
+        assert not issued_by(plan_of(desired, world, memory))
 
 
 def test_one_revocation_counts_once_although_it_is_replaced_twice() -> None:
