@@ -7,6 +7,7 @@ import re
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from enum import Enum
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -101,19 +102,34 @@ def tls_reason(error: BaseException) -> str:
     return ""
 
 
+class TlsProblem(Enum):
+    """The kinds of TLS failure that have a remedy of their own, with OpenSSL's words for each."""
+
+    UNUSABLE_FILE = "cannot be loaded"
+    WRONG_NAME = "mismatch"
+    WRONG_DATE = "has expired|not yet valid"
+    UNTRUSTED = "verify failed"
+    NO_TLS = "wrong version|record layer"
+
+
+def tls_problem(reason: str) -> TlsProblem | None:
+    """Return the kind of a ``tls_reason``; None if it is unknown."""
+    return next((problem for problem in TlsProblem if re.search(problem.value, reason)), None)
+
+
 def tls_hint(reason: str, section: str) -> str:
     """Return the remedy for a ``tls_reason``, naming keys of the given configuration section."""
-    hint = next((hint for pattern, hint in _HINTS if re.search(pattern, reason)), _DEFAULT_HINT)
-    return hint.format(section)
+    problem = tls_problem(reason)
+    return (_HINTS[problem] if problem else _DEFAULT_HINT).format(section)
 
 
-_HINTS = (
-    ("cannot be loaded", "correct that file, or its name under `{0}`"),
-    ("mismatch", "connect by a name that the server's certificate lists"),
-    ("has expired|not yet valid", "renew the server's certificate or CA, or correct this clock"),
-    ("verify failed", "`{0}.ca_file` must hold the CA that issued the server's certificate"),
-    ("wrong version|record layer", "this port does not seem to serve TLS: correct the address"),
-)
+_HINTS = {
+    TlsProblem.UNUSABLE_FILE: "correct that file, or its name under `{0}`",
+    TlsProblem.WRONG_NAME: "connect by a name that the server's certificate lists",
+    TlsProblem.WRONG_DATE: "renew the server's certificate or CA, or correct this clock",
+    TlsProblem.UNTRUSTED: "`{0}.ca_file` must hold the CA that issued the server's certificate",
+    TlsProblem.NO_TLS: "this port does not seem to serve TLS: correct the address",
+}
 _DEFAULT_HINT = (
     "the server may require a client certificate of its CA: `{0}.cert_file`, `{0}.key_file`"
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -28,6 +28,7 @@ class Finding:
         code: The exit code that this finding implies.
         place: The configuration file and its line, counted from 1; None if the finding is not about
             the configuration.
+        missing: The rules that Vault's policy lacks; by default those that the message lists.
     """
 
     level: Level
@@ -35,6 +36,12 @@ class Finding:
     message: str
     code: Exit = Exit.DONE
     place: tuple[str, int] | None = None
+    missing: tuple[Rule, ...] = field(default=(), kw_only=True, compare=False)
+
+    def __post_init__(self) -> None:
+        if isinstance(self.message, _WithRules):
+            object.__setattr__(self, "missing", self.message.rules)
+            object.__setattr__(self, "message", str(self.message))
 
     def json(self) -> dict[str, Any]:
         """Return the finding as ``--json`` prints it."""
@@ -43,16 +50,32 @@ class Finding:
         return {**document, "file": file, "line": line}
 
 
-_LACKS = "; its policy lacks:"
+class _WithRules(str):
+    """A message that carries the rules which it lists, also after a text is put before it."""
+
+    __slots__ = ("rules",)
+    rules: tuple[Rule, ...]
+
+    def __radd__(self, start: str) -> _WithRules:
+        return _with_rules(f"{start}{self}", self.rules)
+
+
+def _with_rules(text: str, rules: tuple[Rule, ...]) -> _WithRules:
+    message = _WithRules(text)
+    message.rules = rules
+    return message
 
 
 def to_grant(*rules: Rule) -> str:
-    """Return a message suffix that lists the rules missing from a policy."""
+    """Return a message suffix that lists the rules missing from a policy.
+
+    Append it with ``+``: the finding then has the rules as ``missing``. An f-string drops them.
+    """
     if problem := next((rule.problem for rule in rules if rule.problem), ""):
         return f"; {problem}: use another name in Vault"
-    return _LACKS + "".join(f"\n  {rule.hcl}" for rule in rules)
+    return _with_rules("; its policy lacks:" + "".join(f"\n  {rule.hcl}" for rule in rules), rules)
 
 
 def lacks_rights(finding: Finding) -> bool:
     """Return whether a finding requires an update of the Vault policy."""
-    return _LACKS in finding.message and finding.level in {Level.WARNING, Level.ERROR}
+    return bool(finding.missing) and finding.level in {Level.WARNING, Level.ERROR}

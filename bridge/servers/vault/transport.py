@@ -14,7 +14,15 @@ from urllib3.connectionpool import HTTPConnectionPool
 
 from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
-from bridge.servers.tls import TlsAdapter, causes, client_context, tls_hint, tls_reason
+from bridge.servers.tls import (
+    TlsAdapter,
+    TlsProblem,
+    causes,
+    client_context,
+    tls_hint,
+    tls_problem,
+    tls_reason,
+)
 
 _UNIX = "unix://"
 
@@ -59,11 +67,12 @@ def _diagnose(error: Exception, settings: VaultSettings) -> tuple[str, str]:
     """Return cause and remedy, never the error's own text, which quotes URLs."""
     if reason := tls_reason(error):
         hint = tls_hint(reason, "vault")
-        if "not valid for" in reason:
+        kind = tls_problem(reason)
+        if kind == TlsProblem.WRONG_NAME:
             hint += ", or give that name as `vault.tls_server_name`"
-        elif "not seem to serve TLS" in hint:
+        elif kind == TlsProblem.NO_TLS:
             hint = "it does not speak TLS: write `http://` in `vault.address`, or give it TLS"
-        elif "ca_file" in hint:
+        elif kind == TlsProblem.UNTRUSTED:
             reason = f"its certificate is not trusted: {reason}"
             hint = hint if settings.ca_file else "name the file of its CA as `vault.ca_file`"
         return reason, hint

@@ -206,7 +206,7 @@ def check_read(vault: Vault, source: Source, rule: Rule, where: str) -> Iterator
     try:
         capabilities = vault.capabilities([rule.path])[rule.path]
     except VaultRefused as error:
-        yield Finding(Level.WARNING, where, f"{error}{to_grant(CAPABILITIES)}")
+        yield Finding(Level.WARNING, where, str(error) + to_grant(CAPABILITIES))
         return
     except VaultError as error:
         yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)
