@@ -147,6 +147,7 @@ def _observe(
     configuration: Configuration, *, ask_vault: bool = False, only_swarm: bool = False
 ) -> _Observation:
     from bridge.decide.awaited import obstacle
+    from bridge.decide.unchecked import as_leader_reports
     from bridge.leader.lease import holder_of
     from bridge.observe.swarm.read import look_at_swarm
     from bridge.operate.daemon_client import PATIENCE
@@ -180,6 +181,7 @@ def _observe(
         for name, request in view.wishes.items()
     }
     plan = with_who_begins(result.plan, view.wishes, leader, obstacles)
+    plan = as_leader_reports(plan, holder, desired, view, now)
     result = replace(result, plan=plan)
     requests = requests_status(view, configured=configuration.settings.vault.requests is not None)
     return _Observation(

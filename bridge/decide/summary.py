@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.decide.causes import with_causes, with_stack_files
 from bridge.decide.context import Context, backoffs_of
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import NOTHING, Decision
@@ -59,6 +60,8 @@ def summarise(
         _with_age(condition, ages) for condition in _with_aliases(conditions, aliases)
     )
     conditions = tuple(map(with_plain_messages, with_stale_deploys(conditions, decision)))
+    conditions = tuple(with_stack_files(conditions, decision.notices))
+    conditions = tuple(with_causes(conditions, versions.targets, holds, context))
     names = frozenset(secret.name for secret in context.desired.secrets)
     moving = services.moving or _is_waited_for(wanted, conditions, context)
     wake = (*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values()))
@@ -423,7 +426,7 @@ def _with_tasks_and_phase(
 def _ready_tasks(service: Service, version_ids: frozenset[str], swarm: SwarmView) -> int:
     """Return how many tasks run with the version in the service's spec; 0 if it has none."""
     tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
-    return sum(task.running and version_ids <= task.secret_ids for task in tasks)
+    return sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
 
 
 def services_without(

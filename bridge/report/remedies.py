@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import cache
 from importlib import resources
 
@@ -18,6 +18,8 @@ _ROW = re.compile(r"^\| `(\w+)` \| .+ \| (.+) \|$", re.MULTILINE)
 _LINK = re.compile(r"\[([^\]]+)\]\((?:\.\./)?([^)#]+)[^)]*\)")
 _FOR_KINDS = re.compile(r"((?:`[a-z.]+`(?:, )?)+): ")
 """The prefix of a line that applies only to some source types, see ``DesiredSecret.kind``."""
+_CLAUSE_END = re.compile(r"(?<=[;.]) ")
+_COMMAND = re.compile(r"`vault-bridge (\w+) NAME\b")
 
 Remedies = Mapping[str, Mapping[str, str]]
 """Remedies by reason and source type; the empty source type is the fallback."""
@@ -40,17 +42,33 @@ def _by_kind(cell: str) -> Iterator[tuple[str, str]]:
             yield kind, "" if advice == "nothing" else advice
 
 
-def remedy(reason: Reason, secret: str, service: str = "", *, kind: str) -> str:
+def remedy(
+    reason: Reason,
+    secret: str,
+    service: str = "",
+    *,
+    kind: str,
+    futile: Collection[str] = (),
+    words: Mapping[str, str] | None = None,
+) -> str:
     """Return the remedy, with this secret's name in its commands; empty if there is none.
 
     Args:
         service: Name of the affected service; empty if there is none, or several.
         kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
+        futile: The commands to leave out, each with its clause.
+        words: The texts for further placeholders, such as ``USER``.
     """
     by_kind = _remedies().get(reason, {})
     advice = by_kind.get(kind, by_kind.get("", ""))
-    advice = re.sub(r"\bNAME\b", lambda _: secret, advice)
-    return re.sub(r"\bSERVICE\b", lambda _: service, advice) if service else advice
+    clauses = [
+        clause
+        for clause in _CLAUSE_END.split(advice)
+        if not any(command in futile for command in _COMMAND.findall(clause))
+    ]
+    texts = {"NAME": secret, "SERVICE": service or "SERVICE", **(words or {})}
+    advice = " ".join(clauses).rstrip(";.")
+    return re.sub(r"\b[A-Z]+\b", lambda word: texts.get(word[0], word[0]), advice)
 
 
 def remedies_of(
@@ -71,11 +89,11 @@ def remedies_of(
 
 
 def remedy_of(condition: Condition) -> str:
-    """Return the remedy for a secret's condition, naming the service if only one is affected."""
-    reason = condition.reason
-    services = [service.name for service in condition.services if service.reason == reason]
-    service_name = services[0] if len(services) == 1 else ""
-    return remedy(reason, condition.name, service_name, kind=condition.kind)
+    """Return the remedy for a secret's innermost cause; ``next_step`` adds pause and deadline."""
+    cause = condition.innermost
+    services = [service.name for service in condition.services if service.reason == cause]
+    service = services[0] if len(services) == 1 else ""
+    return remedy(cause, condition.name, service, kind=condition.kind, futile=condition.futile)
 
 
 @cache

@@ -81,17 +81,28 @@ def wait(
     It reads what bridges with `vault.status` write. Address and token are found as the `vault`
     command finds them. For a database credential, name the path of its `lease.rotate_on`.
 
+    With `--until unused` it names the former version, whose value may be revoked. Before you revoke
+    it, pass the number that your write has printed as `--version`.
+
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
     time, or nothing mirrors the path. 4: Vault or a bridge is away, or the status cannot be read.
     """
     from bridge.cli.wait.environment import connect
-    from bridge.cli.wait.follow import conclusion, exit_code, follow
+    from bridge.cli.wait.follow import (
+        conclusion,
+        exit_code,
+        follow,
+        freed_values,
+        old_write_warning,
+    )
     from bridge.cli.wait.reader import Reader
 
     with connect(os.environ) as vault:
         reader = Reader(vault, path, prefixes, instances, lambda line: say(line, err=True))
         goal = reader.goal(version, until_unused=until == "unused")
         where = " and ".join(reader.prefixes)
+        if warning := old_write_warning(goal):
+            say(warning, err=True)
         say(f"Waiting for {goal.subject}, by the status at {where}", err=True)
         verdicts = follow(lambda: reader.poll(goal), timeout, lambda line: say(line, err=True))
     code = exit_code(verdicts)
@@ -102,7 +113,9 @@ def wait(
             for (instance, secret), verdict in verdicts.items()
         ]
         request = {"path": path, "version": goal.wanted.version, "until": until}
-        print_json(request | {"exit_code": code, "results": results})
+        written = {"written": goal.wanted.created or None, "recent": goal.is_recent}
+        outcome = {"exit_code": code, "may_revoke": freed_values(verdicts), "results": results}
+        print_json(request | written | outcome)
         sys.exit(code)
     for line in conclusion(goal, verdicts):
         say(line)

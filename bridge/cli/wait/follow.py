@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
-from bridge.model.text.times import duration_text
+from bridge.model.text.times import duration_text, largest_unit, moment, timestamp
 from bridge.report.vault_status.verdict import EXIT_CODES, Goal, Result, Verdict
 from bridge.runtime.clock import boot_clock
 
@@ -45,11 +45,11 @@ def follow(
             (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
             for key, verdict in verdicts.items()
         }
-        final = (
-            _is_final(verdict, now - since[key, verdict.result], deadline - now)
+        final = {
+            key: _is_final(verdict, now - since[key, verdict.result], deadline - now)
             for key, verdict in verdicts.items()
-        )
-        if exit_code(verdicts) == Exit.ROLL_FAILED or all(final):
+        }
+        if _is_decided(verdicts, final):
             return verdicts
         if now >= deadline:
             show(f"Timed out after {duration_text(timeout)}")
@@ -61,21 +61,69 @@ def _line(key: tuple[str, str], verdict: Verdict) -> str:
     return encode.line(": ".join(filter(None, ("/".join(key).strip("/"), verdict.message))))
 
 
+def _is_decided(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bool:
+    if exit_code(verdicts) == Exit.ROLL_FAILED or all(final.values()):
+        return True
+    # While one secret of the path is held, the others wait in vain for their former value.
+    is_held = any(final[key] and EXIT_CODES[verdict.result] for key, verdict in verdicts.items())
+    return is_held and all(final[key] or verdict.reached for key, verdict in verdicts.items())
+
+
 def conclusion(goal: Goal, verdicts: Verdicts) -> Iterator[str]:
     """Yield the last lines of ``wait``: the outcome, its causes, and the next steps."""
     code = exit_code(verdicts)
     subject = goal.subject.replace("the", "The", 1) if goal.is_request else goal.subject
     steps = [verdict.to_do for verdict in verdicts.values() if verdict.to_do]
+    if warning := old_write_warning(goal):
+        yield warning
     if code == Exit.DONE:
-        note = " The former value is no longer needed." if goal.until_unused else ""
-        yield f"{subject} has reached all tasks.{note}"
+        written = (
+            f", written {_when_written(goal)}," if goal.current and not goal.is_request else ""
+        )
+        note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
+        yield f"{subject}{written} has reached all tasks.{note}"
     else:
         outcome = "failed" if code == Exit.ROLL_FAILED else "is not confirmed"
-        yield f"{subject} {outcome}. Do not revoke the former value."
-        unfinished = ((key, v) for key, v in verdicts.items() if EXIT_CODES[v.result])
-        yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished)
+        keep_former = all(verdict.keep_former for verdict in verdicts.values())
+        yield f"{subject} {outcome}.{' Do not revoke the former value.' if keep_former else ''}"
+        unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
+        yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished.items())
+        # A finished secret's step may be a revocation, which the others do not allow yet.
+        steps = [verdict.to_do for verdict in unfinished.values() if verdict.to_do]
         steps = steps or ["wait again; if nothing changes, tell the swarm's operators"]
     yield from (f"To do: {encode.line(step)}" for step in dict.fromkeys(steps))
+
+
+def old_write_warning(goal: Goal) -> str:
+    """Return the warning that the awaited version may not be the user's; empty if it is recent."""
+    if goal.is_recent:
+        return ""
+    write = f"The request at {goal.path}" if goal.is_request else goal.subject
+    return (
+        f"{write} is not recent: it was written {_when_written(goal)}. If you have just written"
+        " one, it has failed or gone to another path: then revoke nothing."
+    )
+
+
+def freed_values(verdicts: Verdicts) -> list[str]:
+    """Return the words for the values that may be revoked; none unless all secrets are done."""
+    if exit_code(verdicts) != Exit.DONE:
+        return []
+    return sorted({verdict.frees for verdict in verdicts.values() if verdict.frees})
+
+
+def _when_written(goal: Goal) -> str:
+    at = timestamp(moment(goal.wanted.created))
+    return f"at {at}" if goal.age is None else f"{largest_unit(max(goal.age, 0))} ago ({at})"
+
+
+def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
+    values = " and ".join(freed_values(verdicts))
+    if not values:
+        return "No task had a former value, so nothing may be revoked."
+    if goal.is_request or goal.current is None:
+        return f"The former credential, {values}, is no longer needed."
+    return f"The former value is no longer needed: {values} may be revoked."
 
 
 def _is_final(verdict: Verdict, lasted: float, time_left: float) -> bool:

@@ -15,6 +15,7 @@ from bridge.cli.wait.trigger import Triggers
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
+from bridge.model.text.times import moment
 from bridge.model.versions.documents import KvDocument
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
@@ -95,7 +96,9 @@ class Reader:
             missing = f"no version {version}" if version else "nothing"
             raise VaultRefused(Reason.NO_VERSION, f"Vault has {missing} at {self._path}")
         current = _find_version(document, document.current)
-        return Goal(self._path, wanted, current, until_unused, is_request=self._is_request())
+        age = vault_time(self._vault) - moment(wanted.created)
+        is_request = self._is_request()
+        return Goal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
 
     def poll(self, goal: Goal) -> Verdicts:
         """Return the current verdicts. A success after waiting is confirmed by a new trigger."""

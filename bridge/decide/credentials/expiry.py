@@ -6,6 +6,7 @@ The more certain that is, the earlier the alarm (``LeaseEnding``) comes.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import standby_of
@@ -16,12 +17,22 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.text.times import timestamp
+from bridge.model.versions.source import Ending
 
 _YIELD_TO_EXPIRY = frozenset(
     (Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.DRIFTED, Reason.WAITING_FOR_WAVE)
 )
 _EXPIRED = frozenset((Stage.VANISHED, Stage.RETIRING, Stage.ENDED))
 _ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
+_HOLD_UP_NOTHING = frozenset((Reason.REVOCATION_FAILED, Reason.CREDENTIAL_SPLIT))
+
+
+@dataclass(frozen=True, slots=True)
+class _Cause:
+    """Why a service cannot escape an expiry without an operator."""
+
+    text: str
+    reason: Reason | None
 
 
 def expiry_alarms(
@@ -57,28 +68,31 @@ def _moving_services(decided: Decision) -> set[tuple[str, str]]:
     return moving
 
 
-def _blocking_holds(holds: Iterable[Hold]) -> dict[tuple[str, str], str]:
-    """Describe the holds that neither time nor an expiry lifts, by secret and service."""
+def _blocking_holds(holds: Iterable[Hold]) -> dict[tuple[str, str], _Cause]:
+    """Return the holds that neither time nor an expiry lifts, by secret and service."""
     return {
-        (hold.secret, hold.service): f"it is held ({hold.reason})"
+        (hold.secret, hold.service): _Cause(hold.message, hold.cause or hold.reason)
         for hold in holds
-        if not hold.waits and hold.reason not in _YIELD_TO_EXPIRY
+        if not hold.waits and hold.reason not in _YIELD_TO_EXPIRY | _HOLD_UP_NOTHING
     }
 
 
 def _alarm(
     generation: Generation,
     service: str,
-    causes: Mapping[tuple[str, str], str],
+    causes: Mapping[tuple[str, str], _Cause],
     rules: LeaseRules,
     context: Context,
 ) -> Decision:
     version = generation.mirror
     cause = _why_stuck(generation, service, causes, context)
     forced_at = forced_from(generation, context.rollout.timeout)
-    if forced_at and generation.hard_end and generation.lease:
+    if cause and version.leased and generation.stage in _EXPIRED:
+        expiry_text = "is no longer valid"  # whatever its expiry would have been
+        alarm_at = context.now
+    elif forced_at and generation.hard_end and generation.lease:
         expiry = generation.hard_end
-        expiry_text = f"expires at {timestamp(expiry)}"
+        expiry_text = f"{'expires' if context.now < expiry else 'expired'} at {timestamp(expiry)}"
         if cause:
             # Only an operator can free the service: warn once half of `rotate_before` is left.
             lifetime = expiry - generation.lease.started
@@ -86,30 +100,34 @@ def _alarm(
         else:
             # The forced rollout may still succeed: give it half of its time.
             alarm_at = (forced_at + expiry) / 2
-    elif cause and version.leased and generation.stage in _EXPIRED:
-        expiry_text = "has expired or was revoked"
-        alarm_at = context.now
     else:
         return NOTHING
     if context.now < alarm_at:
         return Decision(wake=(alarm_at,))
     message = f"the credential of {version.docker_name} {expiry_text}, and {service} still has it"
     if cause:
-        message += f"; {cause}"
+        message += f"; {cause.text}"
     alarm = Hold(
-        secret=version.secret, reason=Reason.LEASE_ENDING, message=message, service=service
+        secret=version.secret,
+        reason=Reason.LEASE_ENDING,
+        message=message,
+        service=service,
+        cause=cause.reason if cause else None,
     )
     return Decision(holds=(alarm,))
 
 
 def _why_stuck(
-    generation: Generation, service: str, causes: Mapping[tuple[str, str], str], context: Context
-) -> str | None:
+    generation: Generation, service: str, causes: Mapping[tuple[str, str], _Cause], context: Context
+) -> _Cause | None:
     """Return why a service cannot escape an expiry without an operator; None if it can."""
     standby = standby_of(generation, context)
     if standby and standby.collides:
-        return f"Vault rotates {standby.role} at the same time: give both a long `rotation_period`"
-    if generation.final:
-        return generation.final  # no successor would last longer
+        text = f"Vault rotates {standby.role} at the same time: give both a long `rotation_period`"
+        return _Cause(text, None)
+    if generation.final:  # no successor would last longer
+        is_certificate = generation.mirror.identity.source.ending == Ending.EXPIRY
+        return _Cause(generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None)
+    # What keeps a successor from being issued lies behind any hold of the service.
     name = generation.mirror.secret
-    return causes.get((name, service)) or causes.get((name, ""))
+    return causes.get((name, "")) or causes.get((name, service))

@@ -394,17 +394,23 @@ def _report_stuck(version: SecretVersion, lease: Life, now: float) -> Need:
     2. Those failed too, for example because the user owns objects: an operator must act.
     3. Vault has given up, after six tries in 10 to 20 minutes (``revoke_error``).
     """
-    detail = f" ({lease.failed})" if lease.failed else ""
-    message = (
-        f"Vault cannot revoke the credential of {version.docker_name}{detail}: it may still be"
-        " valid. Vault tries again by itself for some 10 minutes; after that somebody must"
-        " revoke it"
+    user = version.leased.user if version.leased else ""
+    danger = f"the user {user} may still log in" if user else "it may still be valid"
+    message = f"Vault cannot revoke the credential of {version.docker_name}: {danger}"
+    following = "Vault tries again to revoke it"
+    if lease.failed:
+        message += f". Vault has given up ({lease.failed})"
+        following = "somebody must revoke it"
+    else:
+        message += ". Vault gives up some 10 minutes after its first try"
+    hold = Hold(
+        secret=version.secret,
+        reason=Reason.REVOCATION_FAILED,
+        message=message,
+        version_id=version.id,
     )
-    hold = Hold(secret=version.secret, reason=Reason.REVOCATION_FAILED, message=message)
     vault_retries = not lease.failed and now < lease.ends + TRIED_AGAIN
-    return Need(
-        "Vault tries again to revoke it", decision=Decision(holds=(hold,), ending=vault_retries)
-    )
+    return Need(following, decision=Decision(holds=(hold,), ending=vault_retries))
 
 
 def clear_up(generation: Generation, now: float, *, ends: bool) -> Need:

@@ -69,14 +69,24 @@ def what_is_retried(name: str, versions: Sequence[SecretVersion], swarm: SwarmVi
 
     A failed version is not rolled out again if there is a newer one, such as a correction.
     """
-    retried = [version for version in versions if version.blocked or lifted(version, Do.RETRY)]
-    newest = next((version for version in versions if _is_usable_after_retry(version)), None)
-    if newest in retried or left_by_hand(versions, swarm):
+    if retry_moves_a_service(versions, swarm):
         return f"What failed of {name} will be retried."
+    retried = [version for version in versions if _is_retried(version)]
+    newest = next(filter(_is_usable_after_retry, versions), None)
     if not retried or newest is None:
         return ""
     names = ", ".join(version.docker_name for version in retried)
     return f"No service is rolled to {names} again: {newest.docker_name} is newer."
+
+
+def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+    """Return whether a ``retry`` would give some service the newest usable version."""
+    newest = next(filter(_is_usable_after_retry, versions), None)
+    return (newest is not None and _is_retried(newest)) or bool(left_by_hand(versions, swarm))
+
+
+def _is_retried(version: SecretVersion) -> bool:
+    return bool(version.blocked or lifted(version, Do.RETRY))
 
 
 def _is_usable_after_retry(version: SecretVersion) -> bool:

@@ -141,12 +141,14 @@ class Unrevoked:
     Attributes:
         user, serial: The database user, or the certificate's serial number; empty if unknown.
         lease: The lease id, once the lease has expired; else empty, since the id would renew it.
+        namespace: Vault's namespace of the lease.
     """
 
     version: int
     user: str = ""
     serial: str = ""
     lease: str = field(default="", repr=False)
+    namespace: str = ""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

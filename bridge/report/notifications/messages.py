@@ -7,9 +7,11 @@ from dataclasses import replace
 
 from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
+from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import SWARM_AWAY, Facts, Place
-from bridge.report.remedies import remedies_of
+from bridge.report.remedies import remedy
 
 MANY = 10
 """Maximum number of lines in one message; further ones are only counted."""
@@ -38,7 +40,7 @@ def troubled(
     lines += [facts.first_end] if facts.first_end and cause in VAULT_AWAY else []
     footer = [
         "",
-        *_remedy_lines(cause, descriptions, facts.kinds),
+        *_remedy_lines(cause, descriptions, facts),
         f"Since {timestamp(since)}. {_closing_hint(cause)}",
     ]
     message = _message(
@@ -127,17 +129,31 @@ def _name_list(names: Sequence[str]) -> str:
     return ", ".join([*names[:MANY], *remainder])
 
 
-def _remedy_lines(
-    cause: str, subjects: Collection[Place], kinds: Mapping[str, str]
-) -> Iterator[str]:
+def _remedy_lines(cause: str, subjects: Collection[Place], facts: Facts) -> Iterator[str]:
     """Yield the remedies, as ``status`` words them."""
     if cause == SWARM_AWAY:
         return
-    concerned = {subject.secret: kinds.get(subject.secret, "") for subject in subjects}
+    secrets = list(dict.fromkeys(subject.secret for subject in subjects))
     services = {subject.service for subject in subjects}
     service = services.pop() if len(services) == 1 else ""
-    for text, names in remedies_of(Reason(cause), concerned, service):
-        yield f"To do{f' for {_name_list(names)}' if len(names) < len(concerned) else ''}: {text}"
+    name = secrets[0] if len(secrets) == 1 and secrets[0] else "NAME"
+    steps = ((_step(Reason(cause), secret, name, service, facts), secret) for secret in secrets)
+    for step, names in grouped(steps).items():
+        if step:
+            yield f"To do{f' for {_name_list(names)}' if len(names) < len(secrets) else ''}: {step}"
+
+
+def _step(reason: Reason, secret: str, name: str, service: str, facts: Facts) -> str:
+    """Return a secret's next step if the problem is its own or follows from it; else the remedy."""
+    condition = facts.conditions.get(secret)
+    if condition is None:
+        return remedy(reason, name, service, kind=facts.kinds.get(secret, ""))
+    is_alarm = reason == Reason.LEASE_ENDING and condition.cause is not None
+    if reason not in (condition.reason, condition.cause) and not is_alarm:
+        condition = replace(condition, reason=reason, cause=None, deadline=None)
+    # A lease id does not leave the swarm and Vault.
+    unrevoked = tuple(replace(credential, lease="") for credential in condition.unrevoked)
+    return next_step(replace(condition, unrevoked=unrevoked), name=name, service=service)
 
 
 def _closing_hint(cause: str) -> str:

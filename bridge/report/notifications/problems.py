@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 
 from bridge.decide.cadence import ELECTION
@@ -39,6 +39,7 @@ _LEASE_REASONS = frozenset(
         Reason.FORCED_BY_EXPIRY,
     )
 )
+_NOTICES_OF_DANGER = (Reason.FORCED_BY_EXPIRY, Reason.LEASE_UNSTABLE)
 _GLOBAL_REASONS = VAULT_AWAY | {Reason.STATE_LOST, Reason.MANY_MISSING}
 _MISSING_REASONS = frozenset(
     (
@@ -111,6 +112,7 @@ class Facts:
         kinds: Source type by secret name; the remedy may depend on it.
         first_end: A sentence naming the lease that expires first without renewals; empty if none.
         outage: Whether the failure concerns leased credentials, which even a standby reports.
+        conditions: The secrets' conditions by name, from which their next steps follow.
     """
 
     at: float
@@ -123,6 +125,7 @@ class Facts:
     kinds: Mapping[str, str]
     first_end: str
     outage: bool = False
+    conditions: Mapping[str, Condition] = field(default_factory=dict)
 
 
 def facts_of(report: CycleReport, instance: str) -> Facts:
@@ -139,6 +142,7 @@ def facts_of(report: CycleReport, instance: str) -> Facts:
         kinds={condition.name: condition.kind for condition in conditions},
         first_end=first_end(conditions, report.at),
         outage=report.outage is not None,
+        conditions={condition.name: condition for condition in conditions},
     )
 
 
@@ -187,8 +191,8 @@ def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Probl
     failing = {(problem.place.secret, problem.place.service) for problem in failed}
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
-    forced = (notice for notice in plan.notices if notice.reason == Reason.FORCED_BY_EXPIRY)
-    return tuple((_hold_problem(hold, many=many), hold.message) for hold in (*holds, *forced))
+    dangers = (n for n in plan.notices if n.reason in _NOTICES_OF_DANGER)
+    return tuple((_hold_problem(hold, many=many), hold.message) for hold in (*holds, *dangers))
 
 
 def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:

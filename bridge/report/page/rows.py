@@ -19,9 +19,10 @@ from bridge.model.text.times import moment
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Ending, Source
 from bridge.report.http.answers import Known
+from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import Bar, Details, Row, ServiceDetails, Standing, TaskCount
-from bridge.report.remedies import remedy, remedy_of
+from bridge.report.remedies import remedy
 from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
 
@@ -112,7 +113,7 @@ def details_of(condition: Condition, scene: Scene) -> Details:
     source = secret.source if secret else versions[0].identity.source if versions else None
     standing = _standing(condition, scene)
     return Details(
-        remedy="" if standing == Standing.MOVES else remedy_of(condition),
+        remedy="" if standing == Standing.MOVES else next_step(condition),
         services=tuple(
             _service_details(condition, service, scene) for service in condition.services
         ),
@@ -181,7 +182,11 @@ def _service_details(
 ) -> ServiceDetails:
     service = scene.world.swarm.service_by_name.get(condition.name)
     is_healthy = condition.state in {State.SYNCED, State.ROLLING}
-    advice = remedy(condition.reason, secret.name, condition.name, kind=secret.kind)
+    advice = remedy(
+        condition.reason, secret.name, condition.name, kind=secret.kind, futile=secret.futile
+    )
+    if secret.cause or condition.reason == secret.reason:
+        advice = next_step(secret, service=condition.name)
     return ServiceDetails(
         condition=condition,
         tasks=_task_counts(secret.name, service, scene) if service else (),

@@ -15,9 +15,16 @@ from bridge.model.stored.history import Attempt, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import largest_unit, moment
-from bridge.report.status.aliases import alias_lines
+from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
-from bridge.report.status.table import age, lease_words, state_of, tasks_of, words_of
+from bridge.report.status.table import (
+    age,
+    lease_words,
+    state_of,
+    tasks_of,
+    unchecked_lines,
+    words_of,
+)
 from bridge.report.terminal.rows import OF_STATE, print_table, print_words
 
 
@@ -51,7 +58,7 @@ def print_one(
     """
     versions = swarm.mirrors_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
-    for line in words_of(condition, holds=holds):
+    for line in (*words_of(condition, holds=holds), *unchecked_lines([condition])):
         print_words(line, console)
     print_words("", console)
     print_table(_version_table(versions, swarm, now), console, spare=("MIRRORED", "USED BY"))
@@ -199,4 +206,5 @@ def one_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str,
             for version in versions
         ],
         "marks": [str(mark) for mark in marks_of(condition.name, versions, swarm)],
+        "next_deploy_restarts": next_deploy_restarts(condition.name, swarm, instance),
     }

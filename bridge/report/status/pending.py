@@ -75,8 +75,9 @@ def _with_request(
     if state in (State.SYNCED, State.ROLLING):
         state = State.ROLLING if leader and not obstacle else State.HELD
     message = f"{request.text} is asked for; {who}"
-    reason = Reason.WISHED
+    reason, cause = Reason.WISHED, None
     if condition.reason == Reason.LEASE_ENDING:  # the expiry matters more than the request
         reason, message = condition.reason, f"{condition.message}. {message}"
+        cause = condition.cause
     # The request may bring back a version that is unused now, so no value may be retired.
-    return replace(condition, state=state, reason=reason, message=message, unused=())
+    return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)

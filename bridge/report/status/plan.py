@@ -17,7 +17,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import grouped
-from bridge.report.remedies import remedy
+from bridge.report.next_step import next_step
 from bridge.report.terminal.rows import (
     DONE,
     FAILED,
@@ -199,12 +199,13 @@ def _service_rows(
     style: str = "",
 ) -> Iterator[Row]:
     """Yield a row for each service, followed by the remedy if the service is degraded."""
-    kinds = {condition.name: condition.kind for condition in forecast.conditions}
+    conditions = {condition.name: condition for condition in forecast.conditions}
     for secret, service in services:
         text = f"{secret}: {service.reason}: {service.message}".rstrip(": ")
         yield Row(mark, service.name, text, style)
-        to_do = remedy(service.reason, secret, service.name, kind=kinds.get(secret, ""))
-        if to_do and service.state == State.DEGRADED:
+        if service.state != State.DEGRADED or secret not in conditions:
+            continue
+        if to_do := next_step(conditions[secret], service=service.name):
             yield Row(" ", "", f"To do: {to_do}")
 
 

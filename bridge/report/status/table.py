@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import Any
 
@@ -11,13 +11,14 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from bridge.decide.causes import with_failed_correction
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
-from bridge.report.remedies import remedies_of
+from bridge.report.next_step import affected_services, next_step, step_for_unchecked
 from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
 
 
@@ -35,6 +36,8 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
                 "created": _time(condition.created),
+                "cause": condition.innermost,
+                "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
                 "overdue_at": _time(condition.overdue_at),
                 "changed": _time(condition.changed),
@@ -121,9 +124,19 @@ def print_status(
     lines += words_of(*conditions, holds=holds)
     lines += _outage_lines(conditions, holds, now)
     lines += [line for condition in shown for line in lease_words(condition, now)]
+    lines += unchecked_lines(conditions)
     lines += _overdue_and_unused_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
         print_words(line, console)
+
+
+def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
+    """Yield why ``precheck`` does not watch credentials, and the step of those without another."""
+    for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
+        yield f"{few([condition.name for condition in alike])}: {why.message}"
+        idle = [c for c in alike if c.state == State.SYNCED and c.reason != Reason.STALE_DEPLOY]
+        if idle and (step := step_for_unchecked(idle[0], name="NAME" if alike[1:] else "")):
+            yield f"  To do: {step}"
 
 
 def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
@@ -140,7 +153,8 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
 def _is_up_to_date(condition: Condition) -> bool:
     """Return whether a secret and all its services are up to date, and it is not overdue."""
     services = all(service.reason == Reason.UP_TO_DATE for service in condition.services)
-    return condition.reason == Reason.UP_TO_DATE and services and not condition.overdue
+    has_warning = condition.overdue or condition.unchecked
+    return condition.reason == Reason.UP_TO_DATE and services and not has_warning
 
 
 def _omitted_lines(count: int, shown: int) -> Iterator[str]:
@@ -206,7 +220,7 @@ def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[
         Text(condition.name, style="bold"),
         _version(condition.vault_version),
         _version(condition.running_version),
-        _state(condition.state),
+        _state(condition.state) + (", unchecked" if condition.unchecked else ""),
         condition.reason,
         "",
         age(condition.changed, now),
@@ -224,9 +238,9 @@ def tasks_of(service: ServiceCondition) -> str:
 def _lease_left(condition: Condition, now: float) -> str:
     """Return how long the credential of the running version remains valid if nobody renews it."""
     lease = condition.running_lease
-    if lease is None or lease.lease_ends is None:
+    if lease is None or lease.expires is None or condition.lost:
         return "-"
-    return largest_unit(lease.lease_ends - now)
+    return largest_unit(lease.expires - now)
 
 
 def lease_words(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
@@ -238,7 +252,7 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
     lines: list[str] = []
     for lease in condition.leases:
         parts = _credential_names(lease)
-        if lease.expires is not None:
+        if lease.expires is not None and lease.expires > now:
             parts.append(f"{_EXPIRY_PHRASES[lease.ending]} in {largest_unit(lease.expires - now)}")
         step = f"next: {lease.next}"
         if lease.next_at is not None and lease.next_at != lease.expires:
@@ -253,7 +267,10 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
 
 def cause_of_step(lease: LeaseCondition) -> str:
     """Return why a generation's next step is due, without naming a second expiry."""
-    if lease.hard_end is None or timestamp(lease.hard_end) not in lease.because:
+    by_expiry = lease.by_expiry
+    if by_expiry is None:  # a program has built the condition
+        by_expiry = bool(lease.because and lease.hard_end and lease.next_at)
+    if not by_expiry:
         return lease.because
     return "ahead of its maximum TTL" if lease.ending == Ending.LEASE else "ahead of that"
 
@@ -304,13 +321,23 @@ class _Message:
     text: str
     reason: Reason
     state: State
+    names_services: bool = field(default=False, kw_only=True)
 
     @property
     def about(self) -> str:
         """The names of the secret and the services concerned."""
         name = self.secret.name
-        unnamed = [service for service in self.services if f" on {service}: " not in self.text]
-        return f"{name} on {few(unnamed)}" if unnamed else name
+        if self.names_services or not self.services:
+            return name
+        return f"{name} on {few(self.services)}"
+
+    @property
+    def needs_somebody(self) -> bool:
+        """Whether a next step belongs to the message."""
+        if self.secret.reason == Reason.WISHED:
+            return False  # the step might repeat the pending request
+        is_stuck = self.state in (State.HELD, State.DEGRADED) and self.text != NOT_ASKED.message
+        return is_stuck or self.reason == Reason.STALE_DEPLOY
 
     @property
     def cause(self) -> tuple[str, Reason, State]:
@@ -319,36 +346,47 @@ class _Message:
 
 
 def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
-    """Yield each message once, followed by its remedy.
+    """Yield each message once, and each secret's next step below the message of its cause.
 
     A cause that several secrets share, such as an outage, is one message. If a service waits for
     the same reason as its secret, only the secret's message is yielded.
     """
-    messages = chain(*map(_messages, conditions), _hold_messages(conditions, holds))
+    holds = tuple(holds)
+    conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
+    messages = [*chain(*map(_messages, conditions)), *_hold_messages(conditions, holds)]
+    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
+    leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
     by_cause = grouped((message.cause, message) for message in messages)
-    for (text, reason, state), alike in by_cause.items():
+    for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        needs_somebody = state in (State.HELD, State.DEGRADED) or reason == Reason.STALE_DEPLOY
-        if needs_somebody and text != NOT_ASKED.message:
-            yield from _remedy_lines(reason, alike)
+        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m])
 
 
-def _remedy_lines(reason: Reason, alike: Sequence[_Message]) -> Iterator[str]:
-    """Yield the remedies, except for secrets with a pending request: they might repeat it."""
-    kinds = {m.secret.name: m.secret.kind for m in alike if m.secret.reason != Reason.WISHED}
-    services = {service for message in alike for service in message.services}
+def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
+    return message.reason != message.secret.innermost, message.reason != message.secret.reason
+
+
+def _step_lines(conditions: Sequence[Condition]) -> Iterator[str]:
+    """Yield the next steps of the secrets that share a message, each step once."""
+    name = "NAME" if conditions[1:] else ""
+    services = {service for condition in conditions for service in affected_services(condition)}
     service = services.pop() if len(services) == 1 else ""
-    for text, names in remedies_of(reason, kinds, service):
-        yield f"  To do{f' for {few(names)}' if len(names) < len(kinds) else ''}: {text}"
+    steps = ((next_step(c, name=name, service=service), c.name) for c in conditions)
+    for step, names in grouped(steps).items():
+        if step:
+            yield f"  To do{f' for {few(names)}' if len(names) < len(conditions) else ''}: {step}"
 
 
 def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
-    """Yield the holds of degraded secrets, whose condition shows only the failed service."""
-    degraded = {c.name: c for c in conditions if c.state == State.DEGRADED}
+    """Yield the holds that a secret's condition hides: behind a failure, or failed revocations."""
+    by_name = {condition.name: condition for condition in conditions}
     for hold in holds:
-        if hold.secret in degraded and not (hold.service or hold.waits):
-            secret = degraded[hold.secret]
+        secret = by_name.get(hold.secret)
+        if secret is None or hold.waits or hold.message == secret.message:
+            continue
+        is_behind_failure = secret.state == State.DEGRADED and not hold.service
+        if is_behind_failure or hold.reason == Reason.REVOCATION_FAILED:
             yield _Message(secret, (), hold.message, hold.reason, State.HELD)
 
 
@@ -362,19 +400,18 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     reported = (
         s for s in condition.services if s.message and not (has_own_message and s.reason == reason)
     )
-    for cause, services in grouped(
-        ((s.message, s.reason, s.state), s.name) for s in reported
-    ).items():
-        yield _Message(condition, services, *cause)
+    for cause, alike in grouped(((s.message, s.reason, s.state), s) for s in reported).items():
+        names = tuple(service.name for service in alike)
+        yield _Message(condition, names, *cause, names_services=alike[0].is_named)
 
 
 def first_end(conditions: Iterable[Condition], now: float) -> str:
     """Return a sentence naming the lease in use that expires first; empty if none is known."""
     expiries = (
-        (lease.lease_ends, condition.name)
+        (lease.expires, condition.name)
         for condition in conditions
         for lease in condition.leases
-        if lease.lease_ends and not lease.static
+        if lease.expires and not lease.static
         if condition.running_version in (None, lease.version)
     )
     at, name = min(expiries, default=(0.0, ""))

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from bridge import encode
+from bridge.decide.causes import UNUSABLE_CONTENT
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.source import Source
-from bridge.report.remedies import remedy_of
+from bridge.report.next_step import remedy_for_cause, step_for_unchecked, with_deadline
+from bridge.sources.pki.source import PkiRole
 
 OPERATORS = "for the swarm's operators"
 
@@ -29,18 +32,7 @@ _NEEDS_A_VERSION = (
     Reason.CHANGED_MEANWHILE,
     Reason.CONTENT_DIFFERS,
 )
-_BAD_VERSION = (
-    *_FAILED,
-    Reason.NO_WAY_BACK,
-    Reason.SET_ASIDE,
-    Reason.FIELD_MISSING,
-    Reason.FIELD_NOT_TEXT,
-    Reason.CONTENT_EMPTY,
-    Reason.CONTENT_TOO_LARGE,
-    Reason.NOT_BASE64,
-    Reason.FORMAT_CANNOT_HOLD,
-    Reason.TEMPLATE_FAILED,
-)
+_BAD_VERSION = (*_FAILED, *UNUSABLE_CONTENT, Reason.NO_WAY_BACK, Reason.SET_ASIDE)
 _NEEDS_A_LEASE = (
     Reason.OVERDUE,
     Reason.VERSION_DELETED,
@@ -64,8 +56,14 @@ _IN_VAULT = (
     Reason.LEASE_VANISHED,
     Reason.LEASE_UNSTABLE,
     Reason.RENEWAL_FAILED,
-    Reason.REVOCATION_FAILED,
     Reason.CERTIFICATE_INVALID,
+)
+_NEEDS_A_CREDENTIAL = (
+    *_FAILED,
+    Reason.OVERDUE,
+    Reason.GENERATIONS_FAILED,
+    Reason.NO_WAY_BACK,
+    Reason.CREDENTIAL_ENDED,
 )
 
 
@@ -95,29 +93,51 @@ def to_do(
     holds: Collection[Reason] = (),
     requests: Requests | None = None,
 ) -> str:
-    """Return the next steps; empty if there are none.
+    """Return the next step, and the holds that it must then pass; empty if there is none.
 
     Args:
         good: The version of the path that ``vault kv rollback`` can restore, if any.
         holds: The reasons of the secret's lasting holds, which a worse condition may hide.
         requests: None without ``vault.requests``.
     """
-    reasons = dict.fromkeys(_reasons(condition, holds))
-    steps = (_step(replace(condition, reason=reason), secret, good, requests) for reason in reasons)
-    return ". Also, ".join(dict.fromkeys(filter(None, steps)))
-
-
-def _reasons(condition: Condition, holds: Collection[Reason]) -> Iterator[Reason]:
     gates = [gate for gate in _GATES if gate in holds]
-    if condition.reason == Reason.LEASE_ENDING:
-        yield from gates  # they hold the replacement
-    if condition.state in (State.HELD, State.DEGRADED) or condition.reason in _WARNINGS:
-        yield condition.reason
-    elif any(service.reason == Reason.SERVICE_UNHEALTHY for service in condition.services):
-        yield Reason.SERVICE_UNHEALTHY
-    yield from gates
+    if condition.pause is not None and Reason.PAUSED not in gates:
+        gates.insert(0, Reason.PAUSED)
+    cause = _cause_of_step(condition, gates)
+    if cause is None:
+        return _for_unchecked(condition, secret)
+    steps = (
+        _step(replace(condition, cause=reason), secret, good, requests)
+        for reason in dict.fromkeys((cause, *gates))
+    )
+    text = with_deadline(". Then ".join(dict.fromkeys(filter(None, steps))), condition)
+    is_at_risk = cause in _BAD_VERSION and condition.running_version is not None
+    if is_at_risk and not (condition.lost or condition.unrevoked):
+        return f"{text}. Do not revoke the former value"
+    return text
+
+
+def _cause_of_step(condition: Condition, gates: list[Reason]) -> Reason | None:
+    """Return the reason from which the next step follows; None if nobody has to act."""
+    is_stuck = condition.state in (State.HELD, State.DEGRADED)
+    if is_stuck or condition.cause or condition.reason == Reason.STALE_DEPLOY:
+        return condition.innermost
+    if any(service.reason == Reason.SERVICE_UNHEALTHY for service in condition.services):
+        return Reason.SERVICE_UNHEALTHY
+    if gates:
+        return gates[0]
+    if condition.reason == Reason.OVERDUE:
+        return Reason.OVERDUE
     if condition.overdue and condition.state != State.ROLLING and not _has_successor(condition):
-        yield Reason.OVERDUE
+        return Reason.OVERDUE
+    return None
+
+
+def _for_unchecked(condition: Condition, secret: DesiredSecret | None) -> str:
+    step = step_for_unchecked(condition) if condition.state == State.SYNCED else ""
+    if step and condition.unchecked == Unchecked.NO_PASSWORD and secret and secret.lease.rotate_on:
+        return f"{_request_credential(secret.lease.rotate_on)}; it restarts the services"
+    return step and f"{OPERATORS}: {step}"
 
 
 def _has_successor(condition: Condition) -> bool:
@@ -130,17 +150,14 @@ def _step(
 ) -> str:
     write = _write(condition, secret, good) if secret else ""
     request = _request(condition, requests) if requests else ""
-    if condition.reason in _CAUSE_IN_SWARM:
+    if condition.innermost in _CAUSE_IN_SWARM:
         return ". Then ".join(filter(None, (_for_others(condition), write or request)))
-    step = ". Or ".join(filter(None, (write, request))) or _for_others(condition)
-    if condition.reason in _BAD_VERSION and condition.running_version is not None:
-        return f"{step}. Do not revoke the former value"
-    return step
+    return ". Or ".join(filter(None, (write, request))) or _for_others(condition)
 
 
 def _write(condition: Condition, secret: DesiredSecret, good: int | None) -> str:
     """Return the step that brings another value; empty if that does not help."""
-    reason, rotate_on = condition.reason, secret.lease.rotate_on
+    reason, rotate_on = condition.innermost, secret.lease.rotate_on
     if secret.kind == "kv":
         return _write_version(condition, secret.source, good)
     if secret.kind == "kv.lease":
@@ -148,9 +165,24 @@ def _write(condition: Condition, secret: DesiredSecret, good: int | None) -> str
             return ""
         helps = reason in (*_BAD_VERSION, *_NEEDS_A_VERSION, *_NEEDS_A_LEASE)
         return f"run the pipeline again: it writes a new lease to {secret.source}" if helps else ""
-    if rotate_on and reason in (*_FAILED, Reason.OVERDUE, Reason.GENERATIONS_FAILED):
-        return f"request a new credential: `{_kv_cli('put', rotate_on)} reason=rotate`"
-    return ""
+    if reason == Reason.CERTIFICATE_INVALID and isinstance(secret.source, PkiRole):
+        return _replace_issuer(secret.source)
+    return _request_credential(rotate_on) if rotate_on and reason in _NEEDS_A_CREDENTIAL else ""
+
+
+def _request_credential(rotate_on: Source) -> str:
+    return f"request a new credential: `{_kv_cli('put', rotate_on)} reason=rotate`"
+
+
+def _replace_issuer(role: PkiRole) -> str:
+    if role.issuer_ref:
+        step = f"create a valid issuer in {role.mount}/. Then, {OPERATORS}: name it in `issuer_ref`"
+    else:
+        # `vault write` would reset the role's other settings.
+        path = f"{role.mount}/roles/{role.role}"
+        patch = encode.shell("vault", "patch", *_namespace_flag(role), path, "issuer_ref=ISSUER")
+        step = f"give the role a valid issuer: `{patch}`"
+    return f"{step}. If the cause names a clock or a setting of the role, correct that instead"
 
 
 def _write_version(condition: Condition, source: Source, good: int | None) -> str:
@@ -159,21 +191,21 @@ def _write_version(condition: Condition, source: Source, good: int | None) -> st
     if good:
         command = _kv_cli("rollback", source, f"-version={good}")
         rollback = f", or go back unless v{good} has leaked: `{command}`"
-    if condition.reason in _BAD_VERSION:
+    if condition.innermost in _BAD_VERSION:
         return f"write a corrected value: {put}{rollback}"
-    if condition.reason == Reason.VERSION_DELETED:
+    if condition.innermost == Reason.VERSION_DELETED:
         undelete = _kv_cli("undelete", source, f"-versions={condition.vault_version}")
         return f"restore the version, or no further service gets it: `{undelete}`{rollback}"
-    if condition.reason == Reason.SERVICE_UNHEALTHY:
+    if condition.innermost == Reason.SERVICE_UNHEALTHY:
         return f"write a corrected value, if the value is the cause: {put}"
-    if condition.reason == Reason.OVERDUE:
+    if condition.innermost == Reason.OVERDUE:
         return f"write a new value: {put}"
-    return f"write a new version: {put}" if condition.reason in _NEEDS_A_VERSION else ""
+    return f"write a new version: {put}" if condition.innermost in _NEEDS_A_VERSION else ""
 
 
 def _request(condition: Condition, requests: Requests) -> str:
     """Return the step that ``vault.requests`` offers; empty if there is none."""
-    name, reason = condition.name, condition.reason
+    name, reason = condition.name, condition.innermost
     if reason == Reason.PAUSED and "" in requests.paused:
         return f"resume all secrets, once their pause may end: {requests.command('resume', '')}"
     steps = {
@@ -197,6 +229,8 @@ def _request(condition: Condition, requests: Requests) -> str:
     if reason not in steps:
         return ""
     words, command, *flags = steps[reason]
+    if reason != Reason.PAUSED and command in condition.futile:
+        return ""
     if command == "approve" and condition.kind in _NUMBERED and condition.vault_version:
         flags.append(f"version={condition.vault_version}")  # not a later one, which nobody has seen
     return f"{words}: {requests.command(command, name, *flags)}"
@@ -204,15 +238,20 @@ def _request(condition: Condition, requests: Requests) -> str:
 
 def _for_others(condition: Condition) -> str:
     """Return the remedy of `status`, and name those who can carry it out."""
-    remedy = remedy_of(condition)
+    remedy = remedy_for_cause(condition)
+    if condition.innermost == Reason.REVOCATION_FAILED:
+        return remedy  # it needs nothing of the swarm
     if remedy.startswith("nothing"):
         return f"{remedy} ({OPERATORS})"
-    if remedy and condition.reason in _IN_VAULT:
+    if remedy and condition.innermost in _IN_VAULT:
         return f"for Vault's administrators, with the swarm's operators: {remedy}"
     return remedy and f"{OPERATORS}: {remedy}"
 
 
 def _kv_cli(command: str, source: Source, *flags: str) -> str:
-    namespace = [f"-namespace={source.namespace}"] if source.namespace else []
     path = f"{source.mount}/{source.place}"
-    return encode.shell("vault", "kv", command, *namespace, *flags, path)
+    return encode.shell("vault", "kv", command, *_namespace_flag(source), *flags, path)
+
+
+def _namespace_flag(source: Source) -> list[str]:
+    return [f"-namespace={source.namespace}"] if source.namespace else []

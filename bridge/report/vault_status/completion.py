@@ -75,7 +75,7 @@ def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, rest
         return False  # such as a task with the hand-made secret from before the bridge
     if service.reruns:
         return bool(version.good) or has_run_on(service, version, swarm)
-    up = sum(task.running for task in tasks) + resting
+    up = sum(task.running and not task.lost for task in tasks) + resting
     return bool(version.good) and up >= service.desired_tasks
 
 
@@ -97,6 +97,24 @@ def former_value(
     if unretired(complete, versions, swarm):
         return "in use"
     return "unused" if others else "none"
+
+
+def replaced_number(
+    complete: SecretVersion | None, versions: Sequence[SecretVersion]
+) -> int | None:
+    """Return the number of the last good version with another value than the complete one.
+
+    None if there is none, or if its number is of another path, or of the same before a deletion.
+    """
+    if complete is None:
+        return None
+    same = _ids_with_same_value(complete, versions)
+    replaced = next((v for v in versions if v.good and v.id not in same), None)
+    if replaced is None or replaced.identity.by_hand:
+        return None
+    old, new = replaced.identity, complete.identity
+    same_life = (old.source, old.path_created) == (new.source, new.path_created)
+    return old.version if same_life and old.version < new.version else None
 
 
 def _is_handed_out(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:

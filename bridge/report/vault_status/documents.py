@@ -71,6 +71,14 @@ class SecretStatus:
         created: When the content in use was first written; RFC 3339, like the other times.
         overdue: Whether that content is older than ``max_age``; None from an older bridge.
         expires: When the credential in use stops working, although it is renewed.
+        cause: The reason from which ``to_do`` follows; None from an older bridge.
+        error: The cause of a failure alone, where ``summary`` says the rest of ``message``.
+        replaced: The version whose value ``former`` is about, if its number is unambiguous.
+        answers: For ``complete`` and each of ``failed``: its number, and the ``created_time`` of
+            the last write to ``rotate_on`` that it answers. None from an older bridge.
+        lost: Whether a service has a credential that no longer works.
+        unrevoked: The former credentials that may still work, since their revocation fails.
+        unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
     """
 
     source: str
@@ -98,6 +106,13 @@ class SecretStatus:
     overdue: bool | None = None
     overdue_at: str | None = None
     expires: str | None = None
+    cause: str | None = None
+    error: str = ""
+    replaced: int | None = None
+    answers: tuple[Version, ...] | None = None
+    lost: bool = False
+    unrevoked: tuple[int, ...] = ()
+    unchecked: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,6 +139,7 @@ class Row:
     summary: str = ""
     message: str = ""
     to_do: str = ""
+    unchecked: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from bridge.model.text.times import known_moment, largest_unit, timestamp
 from bridge.report.terminal.rows import FAILED, HELD, ROLLING, few, print_table, print_words
 from bridge.report.vault_status.documents import Row
 from bridge.report.vault_status.inventory import RUNNING, Listing, code_of, exit_code, rows_of
-from bridge.report.vault_status.wording import with_cause
+from bridge.report.vault_status.wording import explained
 
 COLUMNS = ("instance", *(field.name for field in fields(Row)))
 """The columns of CSV, and the keys of a secret in JSON."""
@@ -102,9 +102,10 @@ def _versions(row: Row) -> str:
 
 
 def _state(row: Row) -> str:
-    if not row.overdue:
-        return row.state
-    return "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
+    state = row.state
+    if row.overdue:
+        state = "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
+    return f"{state}, unchecked" if row.unchecked else state
 
 
 def _expiry(row: Row, now: float) -> str:
@@ -146,7 +147,7 @@ def _explanations(listing: Listing) -> Iterator[str]:
 
 
 def _explanation(row: Row) -> str:
-    text = with_cause(row.summary, row.message, row.state)
+    text = explained(row.summary, row.message, row.state)
     if row.overdue is None and row.reason:
         return f"{text}. This older bridge does not say whether it is overdue"
     return text

@@ -35,8 +35,9 @@ def row_of(name: str, status: SecretStatus) -> Row:
         overdue_at=status.overdue_at,
         expires=status.expires,
         summary=status.summary,
-        message=_shortened(mask_stored_text(status.message)),
+        message=_shortened(mask_stored_text(status.error or status.message)),
         to_do=status.to_do,
+        unchecked=status.unchecked,
     )
 
 

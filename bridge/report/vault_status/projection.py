@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bridge.decide.credentials.due import rotation_request
 from bridge.decide.resolve import resolve
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
@@ -26,6 +27,7 @@ from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.completion import (
     complete_version,
     former_value,
+    replaced_number,
     unretired,
     valid_certificates,
     value_before_since,
@@ -84,7 +86,7 @@ def project(
     holds = _holds_of_rotations(plan)
     documents: dict[str, SecretStatus | None] = {}
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
-    summaries: defaultdict[Source, dict[str, str]] = defaultdict(dict)
+    summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
     unresolved: dict[str, str] = {}
     rows: list[Row] = []
     for condition in plan.conditions:
@@ -110,7 +112,7 @@ def project(
         for path in dict.fromkeys(secret.paths()):
             paths[path] += (name,)
         if status and secret.desired and isinstance(world.vault.at(secret.source), KvDocument):
-            summaries[secret.source][name] = status.summary
+            summaries[secret.source][name] = status
     trees = tuple(
         TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
         for tree in configured.trees
@@ -141,19 +143,20 @@ def _causes(plan: Plan) -> dict[str, Reason]:
     return causes | dict.fromkeys(new, Reason.NEW_VERSION)
 
 
-def _annotation(summaries: Mapping[str, str]) -> str:
-    text, *others = set(summaries.values())
+def _annotation(statuses: Mapping[str, SecretStatus]) -> str:
+    text, *others = {status.summary for status in statuses.values()}
     if others:
         # Good news last, where the limit cuts.
-        ordered = sorted(summaries.items(), key=lambda item: _is_good_news(item[1]))
-        text = " | ".join(f"{name}: {summary}" for name, summary in ordered)
+        ordered = sorted(statuses.items(), key=lambda item: _is_good_news(item[1]))
+        text = " | ".join(f"{name}: {status.summary}" for name, status in ordered)
     if len(text.encode()) <= MAX_ANNOTATION:
         return text
     return text.encode()[: MAX_ANNOTATION - 3].decode(errors="ignore") + "..."
 
 
-def _is_good_news(summary: str) -> bool:
-    return bool(re.match(r"v\d+ is (in use|mirrored)(?!, but|.*(needed|overdue))", summary))
+def _is_good_news(status: SecretStatus) -> bool:
+    is_settled = status.state == State.SYNCED and status.rollout == "idle"
+    return is_settled and status.former != "in use" and not status.overdue
 
 
 @dataclass(frozen=True, slots=True)
@@ -249,14 +252,23 @@ class _Secret:
             created=_time(condition.created),
             overdue=condition.overdue,
             overdue_at=_time(condition.overdue_at),
-            expires=_time(_expiry(condition)),
+            expires=_time(_expiry(condition, swarm.as_of)),
+            cause=condition.innermost,
+            error=self._error(),
+            replaced=replaced_number(reached, self.versions),
+            answers=tuple(self._answers(complete)),
+            lost=condition.lost,
+            unrevoked=tuple(credential.version for credential in condition.unrevoked),
+            unchecked=condition.unchecked,
         )
-        reason = self.cause or self._hold_reason() or condition.reason
+        reason = condition.cause or self.cause or self._hold_reason() or condition.reason
         in_use = [v.identity.version for v in reversed(self.versions) if v.id in swarm.live_ids]
         has_current = current is not None and current.id in swarm.live_ids
         failure = self._failure(current)
         summary = wording.summary(status, failure, reason, in_use, has_current=has_current)
-        summary += wording.overdue(status) + wording.still_valid(status)
+        summary += (
+            wording.overdue(status) + wording.still_valid(status) + wording.warnings(condition)
+        )
         to_do = advice.to_do(
             condition,
             self.desired,
@@ -265,6 +277,26 @@ class _Secret:
             requests=self.requests,
         )
         return wording.with_obstacles(replace(status, summary=summary, to_do=to_do), waits_for)
+
+    def _error(self) -> str:
+        """Return the cause alone of the failure that the secret's message is about, if any."""
+        message = self.condition.message
+        return next((s.error for s in self.condition.services if s.message == message), "")
+
+    def _answers(self, complete: SecretVersion | None) -> Iterator[Version]:
+        """Yield the last request that each complete or failed generation answers.
+
+        The rule is that by which the bridge issues them, so `wait` cannot disagree with it.
+        """
+        path = self.rotate_on
+        document = self.world.vault.at(path) if path else None
+        if path is None or not isinstance(document, KvDocument):
+            return
+        for version in (v for v in self.versions if v is complete or v.failed_services):
+            for number in sorted(document.versions, reverse=True):
+                if rotation_request(path, replace(document, current=number), version) is None:
+                    yield Version(version.identity.version, document.versions[number].created)
+                    break
 
     def _complete_version(self, plan: Plan) -> SecretVersion | None:
         complete = complete_version(self.condition, self.versions, self.world.swarm, plan.rollouts)
@@ -360,11 +392,13 @@ def _current_kv_version(source: Source, vault: VaultView) -> Version | None:
     return Version(document.current, document.versions[document.current].created)
 
 
-def _expiry(condition: Condition) -> float | None:
+def _expiry(condition: Condition, now: float) -> float | None:
     """Return the end of the credential in use; unlike its lease's, no renewal moves it."""
     lease = condition.running_lease
     if lease is None:
         return None
+    if condition.lost and (lease.hard_end or now) > now:
+        return None  # it has stopped working early, at an unknown time
     if lease.ending == Ending.EXPIRY:
         return lease.hard_end or lease.lease_ends
     # Each lookup gives a slightly different time, and each would be written.

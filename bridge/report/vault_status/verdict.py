@@ -27,7 +27,7 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
 )
-from bridge.report.vault_status.wording import with_cause
+from bridge.report.vault_status.wording import explained, with_cause
 from bridge.sources.kv.source import KvPrefix
 
 LEEWAY = 15.0
@@ -37,6 +37,9 @@ SAME_ROTATION = 3600.0
 """Seconds after a rotation in which a version with the same content counts as a part of it. A later
 one is more likely a rotation that missed its field, after which the value in use would be revoked.
 """
+
+RECENT = 300.0
+"""Seconds after which a version is probably not the one that the user believes to have written."""
 
 
 class Result(StrEnum):
@@ -69,6 +72,9 @@ class Verdict:
     Attributes:
         lasted: Seconds for which the result is known to have applied.
         ends_in: Seconds until a hold lifts by itself, if that is known.
+        reached: Whether all tasks have the version, so that only the former value is awaited.
+        frees: The words for the value that may be revoked now, such as ``v6``; else empty.
+        keep_former: Whether the former value must stay valid unless the result is ``DONE``.
     """
 
     result: Result
@@ -76,6 +82,9 @@ class Verdict:
     to_do: str = ""
     lasted: float = 0.0
     ends_in: float | None = None
+    reached: bool = field(default=False, kw_only=True)
+    frees: str = field(default="", kw_only=True)
+    keep_former: bool = field(default=True, kw_only=True)
 
 
 UPDATING = Verdict(
@@ -95,6 +104,7 @@ class Goal:
         changed_elsewhere: Whether it changed a value in some instance, see ``changes_a_value``.
         is_request: Whether the path is only a ``rotate_on``. Messages then leave out its version
             numbers, which readers would take for those of the credential.
+        age: Seconds between the write of ``wanted`` and the start of ``wait``; None if unknown.
     """
 
     path: str
@@ -103,6 +113,12 @@ class Goal:
     until_unused: bool = False
     changed_elsewhere: bool = False
     is_request: bool = field(default=False, kw_only=True)
+    age: float | None = field(default=None, kw_only=True)
+
+    @property
+    def is_recent(self) -> bool:
+        """Whether ``wanted`` may be the write that the user has just made."""
+        return self.age is None or self.age <= RECENT
 
     @property
     def subject(self) -> str:
@@ -238,7 +254,7 @@ def _judge_secrets(goal: Goal, instance: Instance, heartbeat: Heartbeat) -> dict
         verdict = _judge_secret(goal, status, changed=changed)
         if status.resumes and verdict.result == Result.HELD and not _is_superseded(goal, status):
             verdict = replace(verdict, ends_in=moment(status.resumes) - instance.now)
-        verdicts[name] = verdict
+        verdicts[name] = replace(verdict, keep_former=not (status.lost or status.unrevoked))
     return verdicts
 
 
@@ -291,11 +307,18 @@ def _former(goal: Goal, status: SecretStatus) -> Former:
 def _matches(goal: Goal, status: SecretStatus, version: Version | None) -> bool:
     if version is None:
         return False
-    if goal.path == status.rotate_on:  # any credential issued after the request answers it
-        return moment(version.created) > moment(goal.wanted.created)
+    if goal.path == status.rotate_on:
+        return _answers_request(version, goal.wanted, status)
     if version == goal.current and _has_current_content(goal, status):
         return True
     return version == goal.wanted if goal.current else version.version == goal.wanted.version
+
+
+def _answers_request(credential: Version, request: Version, status: SecretStatus) -> bool:
+    if status.answers is None:  # an older bridge leaves only the time of issue to go by
+        return moment(credential.created) > moment(request.created)
+    answered = (answer for answer in status.answers if answer.version == credential.version)
+    return any(moment(answer.created) >= moment(request.created) for answer in answered)
 
 
 def _judge_unseen(unseen: str, status: SecretStatus) -> Verdict:
@@ -321,7 +344,9 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
     former = _former(goal, status)
     if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
-        return _verdict_from_status(Result.HELD if held else Result.ROLLING, status)
+        verdict = _verdict_from_status(Result.HELD if held else Result.ROLLING, status)
+        return replace(verdict, reached=True)
+    frees = _replaced_value(goal, status) if former == "unused" or _was_pruned(status) else ""
     rotation = status.since.version if status.since else None
     if former == "unchanged" and not changed:
         to_do = "do not revoke the former value: it is in use"
@@ -331,8 +356,20 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
     if former == "unused" and status.former == "unchanged":
         message = f"{status.summary}; the value before v{rotation} is unused"
         to_do = f"revoke only the value before v{rotation}: that of v{rotation} is still in use"
-        return Verdict(Result.DONE, message, to_do)
-    return Verdict(Result.DONE, status.summary)
+        return Verdict(Result.DONE, message, to_do, frees=frees)
+    return Verdict(Result.DONE, status.summary, frees=frees)
+
+
+def _was_pruned(status: SecretStatus) -> bool:
+    """Return whether services had another value, of which no Docker secret is left."""
+    return status.former == "none" and status.before_since == "unused" and bool(status.services)
+
+
+def _replaced_value(goal: Goal, status: SecretStatus) -> str:
+    if status.replaced is not None:
+        return f"v{status.replaced}"
+    first = status.since or status.complete or goal.wanted
+    return f"the one in use before v{first.version}"
 
 
 def _judge_incomplete(goal: Goal, status: SecretStatus) -> Verdict:
@@ -345,6 +382,7 @@ def _judge_incomplete(goal: Goal, status: SecretStatus) -> Verdict:
 
 def _verdict_from_status(result: Result, status: SecretStatus) -> Verdict:
     of_another_version = status.reason == Reason.ROLL_FAILED and result != Result.FAILED
-    message = mask_stored_text(status.message)  # an older bridge may have written it
-    cause = "" if of_another_version else message
-    return Verdict(result, with_cause(status.summary, cause, status.state), status.to_do)
+    message = mask_stored_text(status.error or status.message)  # an older bridge may not have
+    explain = with_cause if status.cause is None else explained
+    text = explain(status.summary, "" if of_another_version else message, status.state)
+    return Verdict(result, text, status.to_do)

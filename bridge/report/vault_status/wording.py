@@ -22,7 +22,7 @@ _FORMER = {
     "unchanged": "; its value is the same as before",
     "unused": "; the former value is unused",
 }
-_FAILURE = re.compile(
+_OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. It is back on \S+\.", re.DOTALL
 )
 _MAX_OBSTACLES = 5
@@ -33,6 +33,7 @@ _ALTHOUGH_IN_USE = {
     Reason.WINDOW_CLOSED: "the next change waits for a window",
     Reason.RETIRING: "the next rotation waits until the former credential is revoked",
     Reason.LEASE_ENDING: "it will expire before it is replaced",
+    Reason.CERTIFICATE_INVALID: "no valid certificate can follow it",
     Reason.CREDENTIAL_ENDED: "it has expired or was revoked",
     Reason.LEASE_VANISHED: "somebody has revoked it",
     Reason.REVOCATION_FAILED: "a former credential could not be revoked",
@@ -97,6 +98,10 @@ def _held(status: SecretStatus, reason: Reason, in_use: Sequence[int], *, has_cu
 
 
 def _problem(status: SecretStatus, reason: Reason) -> str:
+    if status.lost and reason != Reason.LEASE_VANISHED:
+        return "it is no longer valid, and its replacement is held"
+    if status.reason == Reason.LEASE_ENDING:
+        return _ALTHOUGH_IN_USE[Reason.LEASE_ENDING]
     names = [service.name for service in status.services if service.reason == reason]
     if names and reason == Reason.SERVICE_UNHEALTHY:
         return f"{few(names)} {'are' if names[1:] else 'is'} unhealthy"
@@ -106,15 +111,30 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
 
 
-def with_cause(summary: str, message: str, state: str) -> str:
+def explained(summary: str, message: str, state: str) -> str:
     """Return a summary, followed by the bridge's message: a cause, or a rollout's progress."""
     if not message:
         return summary
     message = in_plain_words(message)  # an older bridge may have written it
-    failed = _FAILURE.fullmatch(message)
-    if failed and summary.startswith(failed["outcome"]):
-        message = failed["cause"]  # the summary says the rest
     return f"{summary} ({message})" if state == State.ROLLING else f"{summary}. Cause: {message}"
+
+
+def with_cause(summary: str, message: str, state: str) -> str:
+    """Like ``explained``, for the document of an older bridge, which has no ``error``."""
+    failed = _OLDER_FAILURE.fullmatch(in_plain_words(message))
+    repeats_summary = failed and summary.startswith(failed["outcome"])
+    return explained(summary, failed["cause"] if failed and repeats_summary else message, state)
+
+
+def warnings(condition: Condition) -> str:
+    """Return a summary's suffix on credentials that are not revoked, or not checked."""
+    text = ""
+    for credential in condition.unrevoked:
+        if credential.user:
+            text += f"; the user {credential.user} of v{credential.version} may still log in"
+        else:
+            text += f"; the credential of v{credential.version} may still be valid"
+    return f"{text}; {condition.unchecked.message}" if condition.unchecked else text
 
 
 def overdue(status: SecretStatus) -> str:
@@ -140,14 +160,15 @@ def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> Secre
         return status
     shown, hidden = obstacles[:_MAX_OBSTACLES], len(obstacles[_MAX_OBSTACLES:])
     texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
-    advice = [] if status.reason in _NAMED_BY_OBSTACLES else [status.to_do]
-    if steps := [obstacle.step for obstacle in shown if obstacle.step]:
-        advice.append(f"{OPERATORS}: {'; '.join(steps)}")
-    return replace(
-        status,
-        summary="; ".join((status.summary, *texts)),
-        to_do=". Also, ".join(filter(None, advice)),
-    )
+    to_do = status.to_do
+    steps = [obstacle.step for obstacle in shown if obstacle.step]
+    # The step for a hold or a failure comes first; that for a mere warning comes last.
+    is_stuck = status.state in (State.HELD, State.DEGRADED)
+    if steps and (
+        not (is_stuck and to_do) or (status.cause or status.reason) in _NAMED_BY_OBSTACLES
+    ):
+        to_do = f"{OPERATORS}: {'; '.join(steps)}"
+    return replace(status, summary="; ".join((status.summary, *texts)), to_do=to_do)
 
 
 def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:

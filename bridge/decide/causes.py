@@ -1,0 +1,213 @@
+"""Trace each secret's condition to its innermost cause, and record the facts that advice needs.
+
+A reason may only follow from another one: a credential expires because its issuer has run out.
+Every report takes its next step from the fields that are set here, and never from a message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from bridge.decide.context import Context
+from bridge.decide.versions.cautions import retry_moves_a_service
+from bridge.decide.versions.commands import former_of, is_rolled_back
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.conditions import Condition, Hold, Unrevoked
+from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
+from bridge.model.stored.requests import Do
+from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.vault.view import NOT_ASKED
+from bridge.model.versions.documents import Deletion
+from bridge.model.versions.source import Ending
+
+_CURED_BY_A_NEW_VALUE = frozenset(
+    (Reason.ROLL_FAILED, Reason.FAILED_ELSEWHERE, Reason.NO_WAY_BACK, Reason.CHANGED_MEANWHILE)
+)
+_BROUGHT_BY_DEPLOYS = frozenset(
+    (Reason.DRIFTED, Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK, Reason.NOT_OWNED)
+)
+_WITHDRAWN = frozenset((Reason.VERSION_DELETED, Reason.VERSION_DESTROYED))
+UNUSABLE_CONTENT = frozenset(
+    (
+        Reason.FIELD_MISSING,
+        Reason.FIELD_NOT_TEXT,
+        Reason.CONTENT_EMPTY,
+        Reason.CONTENT_TOO_LARGE,
+        Reason.NOT_BASE64,
+        Reason.FORMAT_CANNOT_HOLD,
+        Reason.TEMPLATE_FAILED,
+    )
+)
+"""Reasons for which a version in Vault cannot become a Docker secret."""
+_LIFTED_IN_TIME = frozenset((Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.ROLL_FAILED))
+"""Holds that give way before the credential in use expires."""
+
+
+def with_causes(
+    conditions: Iterable[Condition],
+    targets: Iterable[Target],
+    holds: Iterable[Hold],
+    context: Context,
+) -> Iterator[Condition]:
+    """Yield the conditions with their causes, deadlines and the commands that are of no use."""
+    target_by_name = {target.secret.name: target for target in targets}
+    holds_by_name = grouped((hold.secret, hold) for hold in holds if not hold.waits)
+    for condition in conditions:
+        target = target_by_name.get(condition.name)
+        own_holds = holds_by_name.get(condition.name, ())
+        result = condition
+        if own_holds:
+            result = _with_revocations(result, own_holds, context.swarm)
+        if target and not _is_quiet(condition):
+            result = _with_cause(result, target, own_holds, context)
+        yield with_failed_correction(result, own_holds)
+
+
+def with_stack_files(
+    conditions: Iterable[Condition], notices: Iterable[Hold]
+) -> Iterator[Condition]:
+    """Yield the conditions with their cause, where deploys bring a value that the bridge lacks."""
+    messages = {n.secret: n.message for n in notices if n.reason == Reason.ALIAS_UNMANAGED}
+    for condition in conditions:
+        if condition.name in messages and condition.reason in _BROUGHT_BY_DEPLOYS:
+            message = f"{condition.message}; {messages[condition.name]}"
+            yield replace(condition, cause=Reason.ALIAS_UNMANAGED, message=message)
+        else:
+            yield condition
+
+
+def with_failed_correction(condition: Condition, holds: Iterable[Hold]) -> Condition:
+    """Return a failing secret's condition with its cause, if the next version is unusable.
+
+    Whoever misspells a field in the correction would else get the same advice again.
+    """
+    if condition.state != State.DEGRADED or condition.cause:
+        return condition
+    reasons = (h.reason for h in holds if h.secret == condition.name and not h.service)
+    return replace(condition, cause=next((r for r in reasons if r in UNUSABLE_CONTENT), None))
+
+
+def _is_quiet(condition: Condition) -> bool:
+    reasons = {condition.reason, *(service.reason for service in condition.services)}
+    return reasons == {Reason.UP_TO_DATE} and not (condition.overdue or condition.leases)
+
+
+def _with_cause(
+    condition: Condition, target: Target, holds: Sequence[Hold], context: Context
+) -> Condition:
+    swarm = context.swarm
+    alarm = next((hold for hold in holds if hold.reason == Reason.LEASE_ENDING), None)
+    obstacle = _obstacle_to_new_value(target, context)
+    expiry = _expiry_in_use(condition, exact=alarm is not None)
+    is_endangered = alarm is not None or _blocks_until_expiry(obstacle)
+    lost = _has_lost_credential(target, swarm)
+    if is_endangered and expiry is not None and expiry <= context.now:
+        lost = True
+    condition = replace(
+        condition,
+        lost=lost,
+        deadline=expiry if is_endangered and not lost else None,
+        pause=next((name for name in ("", condition.name) if name in swarm.pauses), None),
+        futile=frozenset(_futile_commands(target, swarm)),
+    )
+    cause = _cause(condition, obstacle, alarm)
+    return replace(condition, cause=cause) if cause not in (None, condition.reason) else condition
+
+
+def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> Reason | None:
+    """Return the reason behind a condition's own; None if that is the innermost."""
+    if condition.state not in (State.HELD, State.DEGRADED):
+        return None
+    inner = (obstacle.cause or obstacle.reason) if obstacle else None
+    # Services need another credential, so whatever keeps it from them comes first.
+    if condition.lost or condition.reason == Reason.LEASE_ENDING:
+        if inner not in (None, Reason.WINDOW_CLOSED):
+            return inner
+        if alarm and alarm.cause:
+            return alarm.cause
+    # Tasks fail for a known cause, and the bridge is replacing the credential.
+    if condition.lost and condition.reason == Reason.SERVICE_UNHEALTHY:
+        return Reason.LEASE_VANISHED
+    # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
+    if condition.reason in _CURED_BY_A_NEW_VALUE and inner not in NOBODY_AWAITED | _WITHDRAWN:
+        return inner
+    return None
+
+
+def _obstacle_to_new_value(target: Target, context: Context) -> Hold | None:
+    """Return the lasting hold that keeps the next version from being mirrored or issued."""
+    if target.hold is None or target.hold.waits:
+        return None
+    if context.vault.paths.get(target.secret.source) == NOT_ASKED:
+        return None  # nothing is known about Vault
+    return target.hold
+
+
+def _blocks_until_expiry(obstacle: Hold | None) -> bool:
+    # During an outage of Vault no lease is renewed, so its maximum expiry is not the deadline.
+    return obstacle is not None and obstacle.reason not in _LIFTED_IN_TIME | VAULT_AWAY
+
+
+def _has_lost_credential(target: Target, swarm: SwarmView) -> bool:
+    invalid_ids = target.ended.intersection(target.urgent)
+    return any(version_id in swarm.services_by_secret for version_id in invalid_ids)
+
+
+def _expiry_in_use(condition: Condition, *, exact: bool) -> float | None:
+    """Return when the first credential that a service has expires, although it is renewed."""
+    in_use = {service.version for service in condition.services}
+    times = []
+    for lease in condition.leases:
+        if lease.version not in in_use or lease.hard_end is None:
+            continue
+        if exact or lease.ending == Ending.EXPIRY:
+            times.append(lease.hard_end)
+        else:
+            times.append(lease.hard_end // 60 * 60)  # each lookup gives a slightly different time
+    return min(times, default=None)
+
+
+def _with_revocations(condition: Condition, holds: Iterable[Hold], swarm: SwarmView) -> Condition:
+    """Return the condition with its failed revocations, which no intended hold may hide."""
+    failures = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED]
+    if not failures:
+        return condition
+    unrevoked = []
+    for hold in failures:
+        version = swarm.mirror_by_id.get(hold.version_id)
+        if version and version.leased:
+            has_expired = hold.cause is None  # else Vault has refused to shorten or revoke it
+            unrevoked.append(
+                Unrevoked(
+                    version=version.identity.version,
+                    user=version.leased.user,
+                    serial=version.leased.serial,
+                    lease=version.leased.lease if has_expired else "",
+                    namespace=version.identity.source.namespace,
+                )
+            )
+    cause = condition.cause
+    if condition.reason in (Reason.REVOCATION_FAILED, *NOBODY_AWAITED):
+        is_denied = failures[0].cause == Reason.PERMISSION_DENIED
+        cause = Reason.PERMISSION_DENIED if is_denied else Reason.REVOCATION_FAILED
+    cause = None if cause == condition.reason else cause
+    return replace(condition, unrevoked=tuple(unrevoked), cause=cause)
+
+
+def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
+    """Yield the commands that would be refused for a secret, or would change nothing."""
+    name, versions = target.secret.name, target.mirrors
+    pending = swarm.wishes.get(name)
+    is_withdrawn = bool(versions and target.deletion_of(versions[0]))
+    if is_withdrawn or not retry_moves_a_service(versions, swarm):
+        yield Do.RETRY
+    former = former_of(versions, pending)
+    is_gone = former and (former.id in target.ended or (former.leased and former.leased.over))
+    if former is None or is_gone or target.deletion_of(former) == Deletion.DESTROYED:
+        yield Do.ROLLBACK
+    # During a pause, ``resume`` lifts only that.
+    if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
+        yield Do.RESUME
+    if not target.secret.leased or swarm.wish_to(Do.ROTATE, name):
+        yield Do.ROTATE
