@@ -26,6 +26,7 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import Allowance, forbidden_change
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import Raw, Swap, moved
+from bridge.model.swarm.stack_files import after_stack_edit
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
@@ -357,11 +358,11 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
     for ref in binding.files.references:
         other = swarm.secret_by_id.get(ref.secret_id)
         if other and other.id not in own and other.created > wanted.created:
+            advice = after_stack_edit(f"`vault-bridge adopt {binding.name}` takes it over", other)
             return binding.held(
                 Reason.NOT_OWNED,
                 f"{binding.service.name} has {other.name}, which has no labels of a bridge and is"
-                f" newer than {wanted.docker_name}: `vault-bridge adopt {binding.name}` takes it"
-                " over",
+                f" newer than {wanted.docker_name}: {advice}",
             )
     return None
 
