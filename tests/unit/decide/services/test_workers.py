@@ -113,13 +113,13 @@ def test_a_reconnecting_node_lengthens_no_run():
 @pytest.mark.parametrize(
     ("tasks", "record", "measure", "expected"),
     [
-        (slot(20, 40), None, True, 40.0),
-        (slot(2, 2), None, True, 0.0),
+        (slot(30, 20, 40), None, True, 20.0),
+        (slot(2, 2), None, True, 2.0),
         (slot(20, last="running", ago=60), None, True, 0.0),
         (slot(last="running"), BAKED, True, 25.0),
         (slot(8), BAKED, False, 25.0),
     ],
-    ids=["longest", "crash loop", "stays up since", "no exit yet", "version in doubt"],
+    ids=["shortest", "short runs", "stays up since", "no exit yet", "version in doubt"],
 )
 def test_the_usual_run(tasks, record, measure, expected):
     assert usual_run(API, context(tasks, record), measure=measure) == expected

@@ -95,7 +95,7 @@ def _created(ago, state="running"):
 )
 def test_task_whose_predecessor_is_forgotten_must_stay_up(changed_ago, tasks, is_marked):
     """I16: without a task history, a crash loop shows only as tasks that are always new."""
-    api = replace(API, written=NOW - changed_ago)
+    api = replace(API, written=NOW - changed_ago, scaled=True)
     assert bool(_noted(_plan(api, tasks=tasks))) == is_marked
     assert _noted(_plan(api, tasks=tasks, first={UNUSED: "t"})) == []
 
