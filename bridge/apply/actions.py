@@ -51,7 +51,7 @@ from bridge.model.stored.docker_secret import StoredFile, read_parts
 from bridge.model.stored.leased import held_by
 from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
-from bridge.model.swarm.spec import swapped
+from bridge.model.swarm.spec import scaled_to_zero, swapped
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import CONTENT, FILE, REMADE, SAME, SHAPE, SINCE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
@@ -201,7 +201,7 @@ class Applier:
             case Annotate():
                 return self._annotate(action)
             case RollService():
-                return self._write_service(action, partial(swapped, swaps=action.swaps))
+                return self._roll(action)
             case WakeUpdater():
                 return self._wake(action)
             case SwitchAlias():
@@ -300,6 +300,20 @@ class Applier:
             return {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
 
         return self._write_service(action, change)
+
+    def _roll(self, action: RollService) -> Outcome:
+        if action.job_index is None:
+            return self._write_service(action, partial(swapped, swaps=action.swaps))
+
+        # A job gets one try, on the very state in which it had no task left to run.
+        raw = self._swarm.service(action.service_id)
+        if raw["Version"]["Index"] != action.job_index:
+            return Outcome(action, Result.MOVED, "the service was changed in the meantime")
+        spec = swapped(raw["Spec"], action.swaps)
+        if action.scales_to_zero:
+            spec = scaled_to_zero(spec)
+        self._swarm.update_service(action.service_id, action.job_index, spec)
+        return Outcome(action, Result.DONE)
 
     def _write_service(
         self,

@@ -65,7 +65,7 @@ def check_swarm(
         info = optional(swarm.info, notes)
         _must_be_a_manager(info, host)
         locked = optional(swarm.autolock, notes)
-        view = look_at_swarm(swarm, desired.instance, now)
+        view = look_at_swarm(swarm, desired.instance, now, rollout=desired.rollout)
         services = {raw["ID"]: raw for raw in swarm.services()}
         nodes = swarm.nodes()
         names = set(map(_image_name, services.values()))

@@ -160,7 +160,7 @@ def _observe(
         holder = holder_of(swarm, desired.instance)
         leading = holder if holder and holder.leads(now) and holder.goes_by(desired) else None
         slow = len(desired.sources) > PATIENCE * configuration.settings.vault.max_rps or only_swarm
-        view = look_at_swarm(swarm, desired.instance, now)
+        view = look_at_swarm(swarm, desired.instance, now, rollout=desired.rollout)
         inferred = _plan_without_vault(view, desired, leading, now) if leading or slow else None
     result = _status_result(configuration, inferred, ask_vault=ask_vault, slow=slow)
     leader = holder.host if holder and holder.leads(now) else ""

@@ -30,6 +30,7 @@ from bridge.config.secrets import (
     precheck_of,
     probes_of,
 )
+from bridge.config.service_rules import service_rules
 from bridge.config.validation_errors import translated
 from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError, Problem
@@ -45,6 +46,7 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Retain,
     Rollout,
+    ServiceRule,
     TrailingNewline,
     Waves,
 )
@@ -140,7 +142,8 @@ def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuratio
         raise ConfigError(tuple({_blame_variable(p, from_environment) for p in problems})) from None
     assert document is not None  # noqa: S101 - without a document there are problems
     settings = _settings(document, folder)
-    desired = _desired(document, tuple(secrets), probes_of(document.verify, folder))
+    rules = service_rules(source.data, document.rollout.services)
+    desired = _desired(document, tuple(secrets), probes_of(document.verify, folder), rules)
     return Configuration(desired, settings, doubts(source, document.vault.address))
 
 
@@ -242,7 +245,10 @@ def _blame_variable(problem: Problem, from_environment: Mapping[str, str]) -> Pr
 
 
 def _desired(
-    document: schema.Document, secrets: tuple[DesiredSecret, ...], verify: tuple[Probe, ...]
+    document: schema.Document,
+    secrets: tuple[DesiredSecret, ...],
+    verify: tuple[Probe, ...],
+    rules: tuple[ServiceRule, ...],
 ) -> Desired:
     rollout, in_flight = document.rollout, document.rollout.max_in_flight
     return Desired(
@@ -259,6 +265,8 @@ def _desired(
             all_go_back=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",
             skips_unchanged=rollout.on_unchanged == "skip",
+            scales_finished_jobs=rollout.on_finished_job == "scale_to_zero",
+            services=rules,
             windows=tuple(Window.read(window.allow, window.tz) for window in rollout.windows),
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),

@@ -12,6 +12,7 @@ from typing import Any
 
 from bridge.config.schema import overlaps
 from bridge.config.secrets import contradictions_of
+from bridge.config.service_rules import disagreements
 from bridge.config.yaml_file import Source
 from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
@@ -49,12 +50,14 @@ def doubts(source: Source, address: str) -> tuple[str, ...]:
 
 Found = Iterator[tuple[Key, str]]
 
+_OWNER_KEYS = ("file", "uid", "gid", "mode")
+
 
 def _differing_file_modes(data: dict[str, Any]) -> Found:
     for key, files in _matches(data, ("secrets", "*", "services", "*")):
         if not isinstance(files, list):
             continue
-        fields = [{k: v for k, v in mapping(file).items() if k != "target"} for file in files]
+        fields = [{key: mapping(file).get(key) for key in _OWNER_KEYS} for file in files]
         last = {str(entry.get("file")): entry for entry in fields}
         if any(entry != last[str(entry.get("file"))] for entry in fields):
             message = (
@@ -444,5 +447,6 @@ _RULES = (
     _lease_errors,
     _max_age_errors,
     _target_clashes,
+    disagreements,
     overlaps,
 )

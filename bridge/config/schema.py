@@ -12,6 +12,7 @@ from pydantic import Field, TypeAdapter, ValidationError, create_model
 
 from bridge.config.defaults import Defaults
 from bridge.config.secrets import Discovery, Secret, Tree, Verify, secret_model
+from bridge.config.service_rules import OnFinishedJob, ServiceKeys
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
     AUTO,
@@ -325,6 +326,12 @@ class Rollout(Model):
     next version or `retry`."""
     on_unchanged: Literal["roll", "skip"] = "roll"
     """Whether a service is restarted for a new KV version that changes none of its files."""
+    on_finished_job: OnFinishedJob = "hold"
+    """An update would run a finished job again. `hold` leaves it on its version, which stays in
+    use. `scale_to_zero` updates it and sets its count to 0, so that it runs at the next deploy."""
+    services: dict[ServicePattern, ServiceKeys] = {}
+    """`kind` and `on_finished_job` of services that no secret lists, by their names or patterns;
+    the first one that has a key counts."""
     canary: list[ServicePattern] = []
     """Services that get a new version first, by name or pattern, as in `shop_*`. The others follow
     once the version is good there."""

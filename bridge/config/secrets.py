@@ -10,6 +10,7 @@ from urllib.parse import unquote, urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, create_model
 
+from bridge.config.service_rules import ServiceKeys
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
     Count,
@@ -165,7 +166,7 @@ class Order(Model):
     """Lists of services that follow one after the other."""
 
 
-class Service(Model):
+class Service(ServiceKeys):
     """The file in the containers of one service. Omitted fields stay as they are."""
 
     file: Text | None = None

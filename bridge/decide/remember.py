@@ -11,6 +11,7 @@ from bridge.decide.credentials.stage import lease_ends, vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.admission import FORGOTTEN_AFTER
+from bridge.decide.rollout.jobs import job_events
 from bridge.decide.services.progress import on_trial, progress_of, watched
 from bridge.decide.services.trials import trials_of
 from bridge.decide.services.workers import runs_of
@@ -57,7 +58,8 @@ def remember(
         with_generations(t, generations_of(t, generations)) if t.secret.leased else t
         for t in targets
     ]
-    events = (event for version in context.mirrors for event in version.events)
+    events = [event for version in context.mirrors for event in version.events]
+    events += job_events(context.swarm)
     return Memory(
         seen=_current_first_seen(targets, memory, now),
         watches=_watches(context),

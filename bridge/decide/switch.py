@@ -19,7 +19,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import Alias, alias_labels
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.service import MOVING, Kind, Service
 from bridge.model.swarm.stack_files import after_stack_edit
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
@@ -187,7 +187,7 @@ class _Switch:
         for alias_id in sorted(self._ids):
             for service in self._swarm.services_by_previous.get(alias_id, ()):
                 by_id[service.id] = service
-        return [service for service in by_id.values() if not service.reruns]
+        return [service for service in by_id.values() if _takes_a_label(service)]
 
     def _is_busy(self, service: Service) -> bool:
         """Return whether replacing the previous spec would cost somebody's release its rollback."""
@@ -243,6 +243,11 @@ class _Switch:
             message=f"the alias {names} does not have v{number} yet: {why}",
             waits=waits,
         )
+
+
+def _takes_a_label(service: Service) -> bool:
+    """Return whether a label can be written without running a job; a Swarm job is left alone."""
+    return not service.reruns and service.kind != Kind.JOB
 
 
 def _names(services: Sequence[Service]) -> str:

@@ -78,7 +78,7 @@ _SERVICE = _OBJECT | {
             "ContainerSpec": {"Secrets": True, "Healthcheck": {"Test": _has_test}},
         },
     },
-    "PreviousSpec": {"TaskTemplate": _REFERENCES},
+    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES},
     "UpdateStatus": _whole("State", "StartedAt", "CompletedAt") | {"Message": mask_engine_text},
     "ServiceStatus": True,
 }

@@ -52,7 +52,9 @@ class Watch:
         settings = configuration.settings
         self._configured = self._desired = configuration.desired
         self._vault = wiring.vault
-        self.swarm = SwarmWatch(wiring.swarm, self._desired.instance, clock)
+        self.swarm = SwarmWatch(
+            wiring.swarm, self._desired.instance, clock, rollout=self._desired.rollout
+        )
         self._stopping = lambda: wiring.cancellation.asked
         self._clock = clock
         self._keep_lead = wiring.lead.keep

@@ -99,7 +99,7 @@ def plan_beside(
         return None
     memory = snapshot.memory
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = look_at_swarm(swarm, desired.instance, time.time())
+        view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
         needed = _for_configuration(snapshot, configuration, view, read_vault)
         if needed is None:
             return None
@@ -111,7 +111,7 @@ def plan_beside(
             memory = remember(resolved, memory, world, (), time.time())
             time.sleep(SECOND_LOOK)
             doubtful = [s.source for s in resolved.desired.secrets if s.name in planned.doubtful]
-            view = look_at_swarm(swarm, desired.instance, time.time())
+            view = look_at_swarm(swarm, desired.instance, time.time(), rollout=desired.rollout)
             snapshot = _fetch_snapshot(configuration, read_vault, doubtful)
             needed = (
                 _for_configuration(snapshot, configuration, view, read_vault) if snapshot else None

@@ -71,7 +71,7 @@ def follow(
     wait = _Wait(desired, name, until, afresh=afresh, since=clock())
     memory = Memory()
     while True:
-        view, holder = _read_swarm(swarm, desired.instance, clock, wait.since + timeout, tell)
+        view, holder = _read_swarm(swarm, desired, clock, wait.since + timeout, tell)
         request = _pending_request(name, view)
         now = clock()
         world = World(infer_vault(desired, view, now), view)
@@ -94,7 +94,7 @@ def follow(
 
 def _read_swarm(
     swarm: Swarm,
-    instance: str,
+    desired: Desired,
     clock: Callable[[], float],
     deadline: float,
     notify: Callable[[str], object],
@@ -107,7 +107,8 @@ def _read_swarm(
     deadline, notified = min(deadline, clock() + ELECTION), False
     while True:
         try:
-            return look_at_swarm(swarm, instance, clock()), holder_of(swarm, instance)
+            view = look_at_swarm(swarm, desired.instance, clock(), rollout=desired.rollout)
+            return view, holder_of(swarm, desired.instance)
         except NO_ANSWER as error:
             if clock() >= deadline:
                 raise

@@ -355,7 +355,8 @@ class Operator:
     # --- the swarm -------------------------------------------------------------------------------
 
     def _read_swarm(self) -> SwarmView:
-        return look_at_swarm(self._swarm, self._desired.instance, self._clock())
+        desired = self._desired
+        return look_at_swarm(self._swarm, desired.instance, self._clock(), rollout=desired.rollout)
 
     def _holder(self) -> Holder | None:
         """Return the bridge that leads, or was the last to lead."""

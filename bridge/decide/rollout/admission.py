@@ -12,6 +12,7 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.jobs import job_hold
 from bridge.decide.rollout.records import latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
@@ -25,7 +26,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Kind, UpdateState
+from bridge.model.swarm.service import MOVING, UpdateState
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
@@ -113,20 +114,8 @@ def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
 
 
 def _would_rerun(case: _Case, binding: Binding) -> Hold | None:
-    """Hold a job, because an update would run it again."""
-    if not case.rollout.reruns:
-        return None
-    service = binding.service
-    if service.completed:
-        description = "a service whose tasks have exited with 0"
-    elif service.runs_once:
-        description = "a service whose tasks are not restarted"
-    else:
-        description = "a job"
-    message = f"{service.name} is {description}, and an update would run it again"
-    if service.kind == Kind.REPLICATED:
-        message += "; it is updated once it is scaled to 0"
-    return binding.held(Reason.WOULD_RERUN, message)
+    """Hold a job, unless it has finished and may be scaled to 0."""
+    return job_hold(case.rollout, binding) if case.rollout.reruns else None
 
 
 def _lease_unconfirmed(_: _Case, binding: Binding) -> Hold | None:
@@ -643,7 +632,7 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
     count = 0
     for rollout in rollouts:
         if rollout.service.reruns:
-            continue  # jobs are never rolled
+            continue  # no task of a job is restarted
         if any(_is_unapproved(binding, context) for binding in rollout.bindings.values()):
             count += 1
     return count

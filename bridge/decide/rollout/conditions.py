@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.records import REASONS, changed_at, closed_at
+from bridge.decide.rollout.jobs import is_stopped_server
+from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.rollback import undo_advice
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.failing import fails_after_all
@@ -67,18 +68,15 @@ def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
 def report_exit(rollout: ServiceRollout) -> None:
     """Report an ``on-failure`` service whose tasks have all exited with 0.
 
-    The service counts as a stopped server if its tasks outlasted a bake, and nobody has updated or
-    scaled it since. Even then it gets no update: a long migration looks the same.
+    Even one that seems to be a stopped server gets no update: a long migration looks the same.
     """
-    service, closed = rollout.service, closed_at(rollout)
+    service = rollout.service
     if not service.completed:
         return
-    tasks = (task for task in rollout.observed.tasks if service.secret_ids <= task.secret_ids)
-    exited = min((task.seen for task in tasks if task.state == "complete"), default=0.0)
     text = "its tasks have exited with 0"
-    if closed is not None and service.written <= closed < exited:
+    if is_stopped_server(rollout):
         text += f" and are not restarted: `docker service update --force {service.name}` starts"
-        _report_unhealthy(rollout, f"{text} a server again; scale a finished job to 0")
+        _report_unhealthy(rollout, f"{text} a server again; give a finished job `kind: job`")
         return
     for name, condition in rollout.conditions.items():
         if condition.reason == Reason.UP_TO_DATE:

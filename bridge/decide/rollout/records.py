@@ -61,7 +61,7 @@ def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> 
         return None
     service = rollout.service
     closing = {note.secret_id for note in rollout.notes if note.reason == Reason.CONVERGED}
-    if version.id in closing and service.desired_tasks and not service.runs_once:
+    if version.id in closing and service.desired_tasks and not service.is_job:
         return None
     return version.unproven_record(service.id)
 
@@ -82,6 +82,7 @@ def _new_record(
         started=service.update_started,
         baked=version.has_baked(service.id),
         run=run,
+        job=service.may_complete and (service.is_job or rollout.reruns),
     )
     if binding.back:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
@@ -142,7 +143,7 @@ def reopen(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
 def close(rollout: ServiceRollout, change: SecretChange) -> None:
     """Close a record, and drop the marks of earlier failures: the version has stayed up."""
     service, version = rollout.service, change.version
-    deferred = service.runs_once or not service.desired_tasks
+    deferred = service.is_job or not service.desired_tasks
     why = f"{service.name} has converged and baked"
     if deferred:
         why = f"{service.name} has no task, and its next ones will show whether they work on it"

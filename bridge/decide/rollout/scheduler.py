@@ -124,6 +124,9 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
     service, (reason, why) = rollout.service, _update_reason(rollout)
     if service.update in PAUSED and not rollout.status.changes:
         why += f"; that ends the pause of somebody else's update ({service.update_message})"
+    scales_to_zero = rollout.reruns  # admission lets no other job pass
+    if scales_to_zero:
+        why += "; it has finished, and is scaled to 0 so that it does not run again"
     action = RollService(
         service_id=service.id,
         service_name=service.name,
@@ -131,6 +134,8 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         swaps=tuple(binding.swap for binding in rollout.ready if binding.swap),
         reason=reason,
         why=why,
+        job_index=service.index if scales_to_zero or service.is_job else None,
+        scales_to_zero=scales_to_zero,
     )
     if backoff := backoff_of(action, rollout.context):
         rollout.hold(trying_again(rollout.ready[0].name, service.name, backoff))

@@ -100,7 +100,7 @@ class ServiceRollout:
 
         A service that exits with 0 during a rollout may be a failing server, so it does not count.
         """
-        return self.service.reruns and not (self.service.completed and self.status.changes)
+        return self.service.reruns and (self.service.is_job or not self.status.changes)
 
     @property
     def verdict_pending(self) -> bool:

@@ -13,7 +13,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout import conditions, records, verdict
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import is_excused, wake_of
+from bridge.decide.services.hung import exited_regularly, is_excused, wake_of
 from bridge.decide.services.observed import observe, refused_login
 from bridge.decide.services.progress import VANISHING, end_looked_for_at, time_left
 from bridge.decide.services.unstarted import Hindrance, hindrance_of
@@ -21,6 +21,7 @@ from bridge.model.cycle.rollout import ROLLED_BACK, Phase, RolloutStatus, Secret
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES
 from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, UpdateState
+from bridge.model.text.times import timestamp
 
 JUST = 3.0
 """Seconds for which a sent update counts as running: ``UpdateStatus`` is absent after a write."""
@@ -114,7 +115,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     _judge_reverted(rollout)
 
     deferred = _deferred_changes(rollout)
-    if deferred and service.desired_tasks and not service.runs_once:
+    if deferred and service.desired_tasks and not service.is_job:
         status = _resume_deferred(rollout, deferred)  # the service was scaled up
     elif rollout.status.changes:
         status = _judge_open_rollout(rollout)
@@ -185,6 +186,8 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     if service.reruns:
         conditions.report_exit(rollout)
         return Phase.IDLE
+    if _is_paused_for_regular_exit(rollout):
+        rollout.wake_updater = wake_of(service, observed, timestamp(service.update_started))
 
     if service.update == UpdateState.ROLLBACK_PAUSED:
         # The rollback failed too, so a proven version does no better than the one it replaced.
@@ -199,6 +202,20 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     else:
         conditions.report_health(rollout)
     return Phase.DEFERRED if deferred else _resting_phase(rollout)
+
+
+def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
+    """Return whether a worker's exit has paused a deploy's update, and that holds up a rotation.
+
+    Until the update is resumed, no version bakes, and the former one remains a rollback target.
+    """
+    service, context = rollout.service, rollout.context
+    if service.update != UpdateState.PAUSED or not exited_regularly(service, rollout.observed):
+        return False
+    if not all(version.good for version in rollout.versions):
+        return True
+    former = map(context.swarm.mirror_by_id.get, service.returns_to - service.secret_ids)
+    return any(version and version.instance == context.instance for version in former)
 
 
 def _is_recovering(rollout: ServiceRollout) -> bool:
@@ -265,9 +282,9 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
 def _is_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the rollout is done although no task stays up; a rollback would rerun it."""
     service, observed = rollout.service, rollout.observed
-    if service.runs_once:
+    if service.is_job:
         return True  # it was updated without replicas, and its runs are not judged
-    if not observed.progress.starts.finished:
+    if service.declared is not None or not observed.progress.starts.finished:
         return False
 
     # A server may exit with 0 on a bad version too, so it takes more evidence than that.
@@ -326,7 +343,10 @@ def _exits_message(rollout: ServiceRollout) -> str:
         return VANISHING
     if progress.runs.early:
         usual = progress.runs.usual
-        return f"its tasks exit with 0 much sooner than before, when they ran for {usual:g} s"
+        return (
+            f"its tasks exit with 0 much sooner than before, when they ran for {usual:g} s or more;"
+            " that counts as a failure even with `kind: worker`"
+        )
     return ""
 
 

@@ -17,7 +17,10 @@ from bridge.model.swarm.service import MOVING, UNFINISHED, Service, Task, Update
 from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
 from bridge.model.swarm.view import SwarmView
 
-NO_ERROR = "no error, but it exited with code 0, as a task does when its health check fails"
+NO_ERROR = (
+    "no error, but it exited with code 0, as a task does when its health check fails; a service"
+    " that does so by design needs `kind: worker` or `kind: job`"
+)
 """The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
 
 

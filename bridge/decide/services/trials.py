@@ -44,7 +44,8 @@ def _advance(trial: Trial, service: Service, version: SecretVersion, context: Co
     if version.id not in service.secret_ids:
         return Trial(earlier=trial.earlier + trial.current, looked=now)
     tasks = context.swarm.tasks_by_service.get(service.id, ())
-    runs = any(task.running and version.id in task.secret_ids for task in tasks)
+    resting = runs_of(service, context).resting  # a timer is healthy during its delay
+    runs = any(version.id in t.secret_ids and (t.running or t.id in resting) for t in tasks)
     gap = min(max(0.0, now - trial.looked), LONGEST_GAP) if runs else 0.0
     return Trial(earlier=trial.earlier, current=trial.current + gap, looked=now)
 

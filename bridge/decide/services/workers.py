@@ -1,30 +1,37 @@
 """Tells the regular exits of a worker from failures.
 
-A *worker* exits with 0 by design, and Swarm restarts it. A server also exits with 0 when the engine
-stops it for being unhealthy, so an exit is regular only in comparison with the *usual run*: how
-long the tasks ran on the former version. Rollout records store it, since Swarm keeps few tasks.
+A *worker* exits with 0 by design, and Swarm restarts it; a *timer* is a worker with a long restart
+delay. Exit code 0 is weak evidence, since a server has it too when the engine stops it for being
+unhealthy. So a worker's runs are compared with the *usual run*: the shortest one on the former
+version. Rollout records store it, since Swarm keeps few tasks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import takewhile
 
 from bridge.decide.context import Context
-from bridge.model.cycle.memory import Watch
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot
 from bridge.model.swarm.view import SwarmView
 
 SHORTEST_RUN = 5.0
-"""Seconds that a worker's tasks must run. Shorter runs look like a crash loop with exit code 0."""
+"""Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
 
-REGULAR_SHARE = 0.5
+REGULAR_SHARE = 0.2
 """The share of the usual run that a task must last for its exit to be regular."""
 
 LONGEST_RESTART = 10.0
 """Seconds on top of the restart delay within which a worker's next task must run."""
+
+TIMER_DELAY = 10.0
+"""The shortest restart delay, in seconds, that makes a service look like a timer."""
+
+_UNFINISHED_RUN = 3 * SHORTEST_RUN
+"""The most seconds that count of a run which has not finished; later ones may be much shorter."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -32,7 +39,7 @@ class Runs:
     """The exits of a service's tasks, compared with its usual run.
 
     Attributes:
-        usual: The usual run in seconds; 0 if the service is no worker.
+        usual: The usual run in seconds; 0 if none was seen, or the service is no worker.
         regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
             since.
         resting: Ids of those whose successor is about to run. They stand in for it.
@@ -56,47 +63,123 @@ NO_RUNS = Runs()
 
 def runs_of(service: Service, context: Context) -> Runs:
     """Return which exits of a service's tasks are regular."""
-    tasks = context.swarm.tasks_by_service.get(service.id, ())
-    if service.exits or not any(task.state == "complete" for task in tasks):
+    history = context.swarm.history_of(service)
+    runs_by_slot = history.runs_by_slot()
+    if not any(runs_by_slot):
         return NO_RUNS
     record = context.swarm.latest_record(service)
-    if record is None or not record.run:
+    if not _is_worker(service, record, runs_by_slot):
         return NO_RUNS
 
+    usual = record.run if record else 0.0
     regular: set[str] = set()
     resting: dict[str, float] = {}
-    on_spec: list[list[bool]] = []  # for each slot, whether each run on this spec was long enough
-    for slot in _slots(service, context.swarm):
-        lengths = _run_lengths(service, slot)
-        long_enough = {id_: run >= record.run * REGULAR_SHARE for id_, run in lengths.items()}
-        regular.update(takewhile(long_enough.get, _latest_exits(slot)))
+    for slot, runs in zip(history.slots, runs_by_slot, strict=True):
+        regular.update(_regular_exits(slot, runs, usual))
         resting |= _resting(service, slot, regular, context.now)
-        on_spec.append([long_enough[id_] for id_ in lengths.keys() & _on_spec(service, slot)])
 
-    if not _has_baked(service, record, context.swarm):
-        resting = _seen_running(resting, context.memory.watches.get(service.id))
+    if _may_never_have_been_healthy(service, record, context.swarm):
+        watch = context.memory.watches.get(service.id)
+        seen_running = watch.good if watch else frozenset()
+        resting = {id_: until for id_, until in resting.items() if id_ in seen_running}
     return Runs(
-        usual=record.run,
+        usual=usual,
         regular=frozenset(regular),
         resting=frozenset(resting),
-        early=not any(map(any, on_spec)) and max(map(len, on_spec), default=0) > 1,
+        early=_exits_early(service, runs_by_slot, usual),
         until=min(resting.values(), default=None),
     )
 
 
-def _latest_exits(slot: Sequence[Task]) -> list[str]:
-    """Return the ids of the tasks that exited or could not start, newest first."""
-    return [task.id for task in reversed(slot) if task.ended_by_itself or task.failed]
+def _is_worker(
+    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[Run]]
+) -> bool:
+    """Return whether a service whose tasks have exited with 0 is known to do so by design."""
+    if service.exits:
+        return False  # it is a job
+    if service.declared is not None:
+        return service.declared == ServiceKind.WORKER
+    if record is not None:
+        return record.run > 0  # it did so on the former version too
+    # There is no former version to compare with, so only plain cases count.
+    if service.serves:
+        return False
+    if _is_timer(service):
+        return True
+    return any(sum(run.seconds >= SHORTEST_RUN for run in runs) > 1 for runs in runs_by_slot)
 
 
-def _on_spec(service: Service, tasks: Iterable[Task]) -> dict[str, Task]:
-    """Return the tasks that have all secrets of the present spec, by their id."""
-    return {task.id: task for task in tasks if service.secret_ids <= task.secret_ids}
+def _is_timer(service: Service) -> bool:
+    return service.restart_delay >= TIMER_DELAY and not service.serves
 
 
-def _seen_running(resting: dict[str, float], watch: Watch | None) -> dict[str, float]:
-    """Keep the tasks that were seen running: one that never became healthy exits with 0 too."""
-    return {id_: until for id_, until in resting.items() if watch and id_ in watch.good}
+def _is_long_enough(run: Run, usual: float) -> bool:
+    return usual <= SHORTEST_RUN or run.seconds >= usual * REGULAR_SHARE
+
+
+def _regular_exits(slot: Slot, runs: Iterable[Run], usual: float) -> list[str]:
+    """Return the ids of a slot's latest tasks, as far back as they all ran for long enough."""
+    long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
+    regular = []
+    for task, outcome in zip(reversed(slot.tasks), reversed(slot.outcomes), strict=True):
+        if task.id in long_enough:
+            regular.append(task.id)
+        elif outcome in EXITS | FAILURES and not task.lost:
+            break
+    return regular
+
+
+def _exits_early(service: Service, runs_by_slot: Iterable[Sequence[Run]], usual: float) -> bool:
+    early = False
+    for runs in runs_by_slot:
+        on_spec = _on_spec(service, runs)
+        if any(_is_long_enough(run, usual) for run in on_spec):
+            return False
+        early = early or len(on_spec) > 1
+    return early
+
+
+def _on_spec(service: Service, runs: Iterable[Run]) -> list[Run]:
+    return [run for run in runs if service.secret_ids <= run.task.secret_ids]
+
+
+def _may_never_have_been_healthy(
+    service: Service, record: RollRecord | None, swarm: SwarmView
+) -> bool:
+    """Return whether a run counts only if it was seen running.
+
+    A task that the engine stops for never becoming healthy exits with 0 too. But the runs of a
+    timer, and very short ones, are easily missed.
+    """
+    if _is_timer(service) or (record and 0 < record.run <= SHORTEST_RUN):
+        return False
+    if service.declared == ServiceKind.WORKER and not service.serves:
+        return False
+    if record and not record.is_closed:
+        return True
+    versions = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
+    return not all(version.good or version.rolled(service.id) for version in versions)
+
+
+def _resting(
+    service: Service, slot: Slot, regular: Collection[str], now: float
+) -> dict[str, float]:
+    """Return the task that stands in for its successor, with the time until which it does."""
+    tasks = [task for task in slot.tasks if not task.lost]
+    if not tasks or any(task.running for task in tasks):
+        return {}
+    *earlier, latest = tasks
+    if latest.id in regular and service.always_restarts and not latest.ending:
+        exited, until = latest, latest.written + LONGEST_RESTART  # Swarm has yet to replace it
+        since = latest.written
+    elif earlier and latest.coming and earlier[-1].secret_ids == latest.secret_ids:
+        exited, until = earlier[-1], latest.created + service.restart_delay + LONGEST_RESTART
+        since = latest.created
+    else:
+        return {}
+    # The exit is dated by the engine's clock, which must not prolong the rest by being ahead.
+    in_time = since - LONGEST_RESTART <= now < until
+    return {exited.id: until} if in_time and exited.id in regular else {}
 
 
 def usual_run(service: Service, context: Context, *, measure: bool) -> float:
@@ -106,66 +189,42 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
         measure: Whether the present tasks show how the service should behave. Otherwise, and if
             none of them has exited yet, the latest record's run still applies.
     """
-    tasks = context.swarm.tasks_by_service.get(service.id, ())
-    present = _on_spec(service, tasks)
-    lengths: list[float] = []
-    for slot in _slots(service, context.swarm):
-        lengths += (run for id_, run in _run_lengths(service, slot).items() if id_ in present)
-    if measure and lengths:
-        longest = float(round(max(lengths)))
+    if service.exits or service.declared == ServiceKind.SERVER:
+        return 0.0
+    record = context.swarm.latest_record(service)
+    recorded = record.run if record else 0.0
+    if not measure:
+        return recorded
+
+    history = context.swarm.history_of(service)
+    runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
+    usual = _shortest(runs) if runs else recorded
+    running = (t for t in history.tasks if t.running and service.secret_ids <= t.secret_ids)
+    up_for = max((context.now - task.seen for task in running), default=0.0)
+    if service.declared == ServiceKind.WORKER:
+        return usual or float(round(min(max(up_for, 0.0), _UNFINISHED_RUN)))
+    if service.serves and usual < SHORTEST_RUN:
+        return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
+    if _stays_up(service, runs, recorded, up_for):
+        return 0.0
+    return usual
+
+
+def _shortest(runs: Sequence[Run]) -> float:
+    """Return the whole seconds of the shortest run; at least 1, since 0 stands for a server."""
+    if all(run.doubt for run in runs):
+        shortest = min(run.seconds for run in runs)
     else:
-        record = context.swarm.latest_record(service)
-        longest = record.run if record else 0.0
-
-    oldest = max((context.now - t.seen for t in present.values() if t.running), default=0.0)
-    if measure and oldest * REGULAR_SHARE > longest:
-        return 0.0  # it stays up, as a server does that somebody stopped once
-    return longest if longest >= SHORTEST_RUN and not service.exits else 0.0
+        shortest = min(run.seconds + run.doubt for run in runs)  # prefer what is known
+    return float(max(1, round(shortest)))
 
 
-def _has_baked(service: Service, record: RollRecord, swarm: SwarmView) -> bool:
-    """Return whether a service has baked as a worker, and has had no unproven version since."""
-    versions = filter(None, map(swarm.mirror_by_id.get, service.secret_ids))
-    proven = all(version.good or version.rolled(service.id) for version in versions)
-    return record.is_closed and proven
-
-
-def _slots(service: Service, swarm: SwarmView) -> list[list[Task]]:
-    """Return the tasks of each slot, oldest first, without those on nodes that are down."""
-    slots = swarm.history_of(service).slots
-    return [[task for task in slot.tasks if not task.lost] for slot in slots]
-
-
-def _run_lengths(service: Service, slot: Sequence[Task]) -> dict[str, float]:
-    """Return for how many seconds each task ran that exited with 0, by its id.
-
-    Swarm keeps no time of the start. It creates a task at its predecessor's exit, and starts it
-    after the restart delay; one that an update creates does not wait. ``written`` alone would not
-    date the exit: finished tasks are rewritten whenever their node reconnects.
-    """
-    lengths = {}
-    for before, task, after in zip((None, *slot), slot, (*slot[1:], None), strict=False):
-        if task.state != "complete" or not task.created:
-            continue
-        exited_at = min(task.written, after.created if after else task.seen)
-        lengths[task.id] = exited_at - task.created
-        # The predecessor of the oldest task is forgotten, and doubt must not lengthen a run.
-        if before is None or before.ended_by_itself:
-            lengths[task.id] -= service.restart_delay
-    return lengths
-
-
-def _resting(
-    service: Service, slot: Sequence[Task], regular: set[str], now: float
-) -> dict[str, float]:
-    """Return the task that stands in for its successor, with the time until which it does."""
-    if len(slot) < 2 or any(task.running for task in slot):  # noqa: PLR2004 - a task and the next
-        return {}
-    exited, successor = slot[-2:]
-    until = successor.created + service.restart_delay + LONGEST_RESTART
-    # The exit is dated by the engine's clock, which must not prolong the rest by being ahead.
-    in_time = successor.created - LONGEST_RESTART <= now < until
-    same_secrets = exited.secret_ids == successor.secret_ids
-    if exited.id in regular and successor.coming and same_secrets and in_time:
-        return {exited.id: until}
-    return {}
+def _stays_up(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> bool:
+    """Return whether the present run is so long that the exits before it were a server's."""
+    longest = max((run.seconds for run in runs), default=recorded)
+    if up_for <= 2 * max(longest, SHORTEST_RUN):
+        return False
+    has_exited_often = len(runs) > 1 or recorded > 0
+    if has_exited_often and not service.serves:
+        return up_for > LATELY  # the runs of a worker vary with its load
+    return True  # somebody has stopped it once, or it was unhealthy for a while

@@ -373,6 +373,28 @@ class Tree:
         )
 
 
+class ServiceKind(StrEnum):
+    """What it means when a task of a service exits with 0."""
+
+    SERVER = "server"  # it has failed
+    WORKER = "worker"  # a run is over, and Swarm starts the next
+    JOB = "job"  # the work is done, and an update would repeat it
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceRule:
+    """The configured treatment of some services. None leaves a matter to later rules.
+
+    Attributes:
+        services: A service's name, or a pattern such as ``shop_*``.
+        scales_to_zero: Overrides ``Rollout.scales_finished_jobs``.
+    """
+
+    services: str
+    kind: ServiceKind | None = None
+    scales_to_zero: bool | None = None
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Rollout:
     """The configured rollout rules. Durations are in seconds.
@@ -392,6 +414,9 @@ class Rollout:
         holds_drift: Whether a service that somebody else moved to another version is left there.
         skips_unchanged: Whether a service keeps its tasks if a new version changes none of its
             files.
+        scales_finished_jobs: Whether a finished job is updated, and scaled to 0 so that it does not
+            run again. Otherwise it is held.
+        services: The rules for single services. The first that settles a matter applies.
     """
 
     max_in_flight: int = 1
@@ -405,6 +430,22 @@ class Rollout:
     windows: tuple[Window, ...] = ()
     holds_drift: bool = False
     skips_unchanged: bool = False
+    scales_finished_jobs: bool = False
+    services: tuple[ServiceRule, ...] = ()
+
+    def kind_of(self, service: str) -> ServiceKind | None:
+        """Return the configured kind of a service; None if it is to be guessed."""
+        for rule in self.services:
+            if rule.kind is not None and fnmatchcase(service, rule.services):
+                return rule.kind
+        return None
+
+    def scales_to_zero(self, service: str) -> bool:
+        """Return whether ``on_finished_job`` is ``scale_to_zero`` for a service."""
+        for rule in self.services:
+            if rule.scales_to_zero is not None and fnmatchcase(service, rule.services):
+                return rule.scales_to_zero
+        return self.scales_finished_jobs
 
     def most_in_flight(self, concerned: int) -> int:
         """Return how many services may be in flight at once.
@@ -488,6 +529,7 @@ class Desired:
             ", files=()",
             ", file=''",
             ", skips_unchanged=False",
+            ", scales_finished_jobs=False, services=()",
             ", aliases=()",
             ", alias=False",
             ", every=60.0",

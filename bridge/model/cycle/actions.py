@@ -317,6 +317,9 @@ class RollService:
     Attributes:
         template: The fingerprint of the TaskTemplate on which the decision was based. If it has
             changed since, nothing is written. Changes of labels or scale do not affect it.
+        job_index: For a job: the version index at which it had no task left to run. Any write since
+            may have started a run, so nothing is written then.
+        scales_to_zero: Whether the update also sets the count of a finished job to 0.
     """
 
     service_id: str
@@ -325,11 +328,15 @@ class RollService:
     swaps: tuple[Swap, ...]
     reason: Reason
     why: str
+    job_index: int | None = None
+    scales_to_zero: bool = False
 
     @property
     def summary(self) -> str:
         """One line that describes the action."""
         moves = ", ".join(swap.summary for swap in self.swaps)
+        if self.scales_to_zero:
+            moves += ", and scale it to 0"
         return f"roll service {self.service_name}: {moves}"
 
 

@@ -57,7 +57,9 @@ class RollRecord:
         untried: Whether the service was scaled to 0, so that no task could bake. ``before`` is then
             kept, and the record reopens once the service has tasks.
         skipped: Whether the service already had this version's content, and kept its tasks.
-        run: Seconds after which its tasks exited with 0 before this rollout; 0 if they stayed up.
+        run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
+            if its tasks stayed up.
+        job: Whether the service was updated as a job, although its spec does not show that.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -73,6 +75,7 @@ class RollRecord:
     untried: bool = False
     skipped: bool = False
     run: float = 0.0
+    job: bool = False
 
     @property
     def is_closed(self) -> bool:
@@ -87,7 +90,12 @@ class RollRecord:
     def write(self) -> str:
         """Return the label's value."""
         if self.is_closed:
-            details = {"repairs": self.repairs, "skipped": self.skipped, "run": self.run}
+            details = {
+                "repairs": self.repairs,
+                "skipped": self.skipped,
+                "run": self.run,
+                "job": self.job,
+            }
             return json.dumps(
                 {"at": self.at, "done": self.done} | {k: v for k, v in details.items() if v}
             )
@@ -104,6 +112,7 @@ class RollRecord:
             "baked": self.baked,
             "repairs": self.repairs,
             "untried": self.untried,
+            "job": self.job,
         }
         raw |= {"done": self.done} if self.done else {}
         raw |= {"run": self.run} if self.run else {}
@@ -129,6 +138,7 @@ class RollRecord:
                 untried=bool(raw.get("untried")),
                 skipped=bool(raw.get("skipped")),
                 run=float(raw.get("run", 0.0)),
+                job=bool(raw.get("job")),
             )
             _ = record.before_ids  # raises if a reference is malformed
         except NOT_UNDERSTOOD:

@@ -14,6 +14,7 @@ from functools import cached_property, lru_cache
 from posixpath import join, normpath
 from typing import Any
 
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import OF
 from bridge.model.versions.names import names_by_hand
 
@@ -164,6 +165,13 @@ class Service:
             ``on-failure``, and neither a health check nor a published port marks it as a server.
         completed: Whether all its tasks have exited that way, as those of a migration do.
         restart_delay: Seconds before a task that exited is replaced (``RestartPolicy.Delay``).
+        always_restarts: Whether its tasks are replaced after exit code 0 too (condition ``any``).
+        serves: Whether a health check or a published port marks it as a server.
+        replicated_job: Whether its mode is ``replicated-job``, whose count is ``MaxConcurrent``.
+        created: When it was created, by the swarm leader's clock; 0 if unknown.
+        scaled: Whether its latest write changed its count.
+        declared: Its kind, if that is known without guessing: see ``service_kinds``.
+        scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
     """
 
     id: str
@@ -191,6 +199,13 @@ class Service:
     may_complete: bool = False
     completed: bool = False
     restart_delay: float = 5.0
+    always_restarts: bool = False
+    serves: bool = False
+    replicated_job: bool = False
+    created: float = 0.0
+    scaled: bool = False
+    declared: ServiceKind | None = None
+    scales_to_zero: bool = False
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -240,14 +255,29 @@ class Service:
         return (self.previous or frozenset()) if unfinished else frozenset()
 
     @property
+    def is_job(self) -> bool:
+        """Whether it is known to be a job, by its spec or its ``kind``, whatever its tasks do."""
+        return self.kind == Kind.JOB or self.runs_once or self.declared == ServiceKind.JOB
+
+    @property
     def exits(self) -> bool:
         """Whether the tasks exit by design, so that their absence is not a failure."""
-        return self.kind == Kind.JOB or self.runs_once or self.completed
+        return self.is_job or self.completed
+
+    @property
+    def has_count(self) -> bool:
+        """Whether it can be scaled, unlike a global service or job."""
+        return self.kind == Kind.REPLICATED or self.replicated_job
 
     @property
     def reruns(self) -> bool:
-        """Whether an update would run such tasks again. It starts none at 0 replicas."""
-        return self.exits and (self.kind != Kind.REPLICATED or self.desired_tasks > 0)
+        """Whether an update would run such tasks again. It starts none at a count of 0."""
+        return self.exits and (self.desired_tasks > 0 or not self.has_count)
+
+    @property
+    def stays_held(self) -> bool:
+        """Whether it is a job that the bridge will not update, even once it has finished."""
+        return self.reruns and not self.scales_to_zero
 
 
 LIVE_STATES = frozenset(

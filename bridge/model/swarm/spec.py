@@ -1,4 +1,4 @@
-"""Edits of a service's Spec, which change its secret references and nothing else (I3).
+"""Edits of a service's Spec, which change only secret references and a job's count (I3).
 
 A reference gives the service one file: the content of a Docker secret under a target. A service may
 refer to one Docker secret several times, under different targets.
@@ -96,6 +96,14 @@ def swapped(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str, Any]:
     container["Secrets"] = list(references)
     template["ContainerSpec"] = container
     return {**spec, "TaskTemplate": template}
+
+
+def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of a replicated service's or job's Spec, with which no task is started."""
+    mode = spec["Mode"]
+    if "ReplicatedJob" in mode:
+        return {**spec, "Mode": {"ReplicatedJob": {**mode["ReplicatedJob"], "MaxConcurrent": 0}}}
+    return {**spec, "Mode": {"Replicated": {**mode["Replicated"], "Replicas": 0}}}
 
 
 def moved(references: Iterable[Raw], swap: Swap) -> list[Raw]:

@@ -58,6 +58,21 @@ def outcome_of(task: Task) -> TaskOutcome | None:
 
 
 @dataclass(frozen=True, slots=True)
+class Run:
+    """A task that exited with 0.
+
+    Attributes:
+        seconds: For how long it ran, including the start of its container.
+        doubt: Seconds by which the run may have been longer: the restart delay, if it is not known
+            whether the task has waited for that.
+    """
+
+    task: Task
+    seconds: float
+    doubt: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
 class Slot:
     """The tasks that Swarm remembers of one replica, or of one node of a global service.
 
@@ -94,6 +109,37 @@ class Slot:
                 matching.append(task)
         return sorted(matching, key=attrgetter("seen"))
 
+    def runs(self, restart_delay: float) -> list[Run]:
+        """Return the runs, oldest first, without those on nodes that are down."""
+        if TaskOutcome.COMPLETED not in self.outcomes:
+            return []
+        tasks = [task for task in self.tasks if not task.lost]
+        runs = []
+        for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
+            if outcome_of(task) == TaskOutcome.COMPLETED and task.created:
+                runs.append(_run_of(task, before, after, restart_delay))
+        return runs
+
+
+def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> Run:
+    """Measure a run between its neighbours in the slot, since Swarm keeps no time of the start.
+
+    Swarm creates a task at its predecessor's exit, and starts it after the restart delay. One that
+    an update creates waits only for its predecessor to stop.
+    """
+    # ``written`` alone would not date the exit: a node that reconnects rewrites its ended tasks.
+    exited_at = min(task.written, after.created if after else task.seen)
+    lifetime = exited_at - task.created
+    if before is not None and outcome_of(before) not in EXITS:
+        if task.created < before.written < exited_at:
+            lifetime = exited_at - before.written
+        return Run(task, lifetime)
+    if before is not None:
+        return Run(task, lifetime - restart_delay)
+    if lifetime < restart_delay:
+        return Run(task, lifetime)  # it cannot have waited
+    return Run(task, lifetime - restart_delay, doubt=restart_delay)
+
 
 @dataclass(frozen=True, slots=True)
 class FailureLoop:
@@ -128,6 +174,17 @@ class TaskHistory:
         """The tasks of all slots."""
         for slot in self.slots:
             yield from slot.tasks
+
+    def ended(
+        self,
+        outcomes: Collection[TaskOutcome],
+        *,
+        after: float = float("-inf"),
+        having: Collection[str] = (),
+    ) -> Iterator[Task]:
+        """Yield ``Slot.ended`` for all slots."""
+        for slot in self.slots:
+            yield from slot.ended(outcomes, after=after, having=having)
 
     # --- is the service healthy? -----------------------------------------------------------------
 
@@ -184,8 +241,7 @@ class TaskHistory:
 
     def recent_failures(self, now: float) -> Iterator[Task]:
         """Yield the tasks that have failed within ``LATELY`` seconds."""
-        for slot in self.slots:
-            yield from slot.ended(FAILURES, after=now - LATELY)
+        return self.ended(FAILURES, after=now - LATELY)
 
     def unrecovered_failures(self, version_id: str, now: float) -> Iterator[Task]:
         """Yield the tasks that failed on a version within ``RECOVERED``, as did one before them.
@@ -205,11 +261,35 @@ class TaskHistory:
         service = self.service
         if service.reruns or service.update in MOVING:
             return
-        changed_at = max(service.written + _CREATED_WITHIN, now - LATELY)
         for slot in self.slots:
-            if any(t.created <= changed_at or not (t.live or t.failed) for t in slot.tasks):
-                continue
-            yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+            if not any(self._explains_its_slot(task, now) for task in slot.tasks):
+                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+
+    def _explains_its_slot(self, task: Task, now: float) -> bool:
+        """Return whether a task shows that Swarm has forgotten no recent crash before it."""
+        service = self.service
+        if not (task.live or task.failed) or task.created <= now - LATELY:
+            return True
+        if task.created <= service.created + _CREATED_WITHIN:
+            return True  # it is one of the service's first tasks
+        if service.update is not None:
+            return task.created <= service.written + _CREATED_WITHIN  # the update has started it
+        # A write that restarts no task leaves no update state. Only a new count explains a task.
+        return service.scaled and abs(task.created - service.written) <= _CREATED_WITHIN
+
+    # --- has a job finished? ---------------------------------------------------------------------
+
+    def has_run_out(self) -> bool:
+        """Return whether no task runs or waits, apart from those that were lost with a node.
+
+        Swarm may be about to create another one: see ``changed_at``.
+        """
+        return not any(task.live and not task.ghost for task in self.tasks)
+
+    @property
+    def changed_at(self) -> float:
+        """When the swarm leader last wrote the service or a task, by its own clock."""
+        return max((self.service.written, *(task.written for task in self.tasks)))
 
     # --- is a version to blame? ------------------------------------------------------------------
 
@@ -233,17 +313,17 @@ class TaskHistory:
 
     def exits_on(self, version_id: str, since: float) -> Iterator[Task]:
         """Yield the tasks that exited by themselves on a version after a time, with any code."""
-        for slot in self.slots:
-            exited = slot.ended(EXITS, after=since, having=[version_id])
-            yield from (task for task in exited if not task.lost)
+        exited = self.ended(EXITS, after=since, having=[version_id])
+        return (task for task in exited if not task.lost)
+
+    def runs_by_slot(self) -> list[list[Run]]:
+        """Return the runs of each slot, by which a worker's exits are judged."""
+        return [slot.runs(self.service.restart_delay) for slot in self.slots]
 
     def crashed_after_long_run(self, version_id: str) -> bool:
         """Return whether a task stayed up on a version for ``LATELY`` seconds before it failed."""
-        for slot in self.slots:
-            for task in slot.ended(FAILURES, having=[version_id]):
-                if task.created and task.seen - task.created >= LATELY:
-                    return True
-        return False
+        failed = self.ended(FAILURES, having=[version_id])
+        return any(task.created and task.seen - task.created >= LATELY for task in failed)
 
 
 def _reported_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:

@@ -28,8 +28,11 @@ from functools import cached_property
 from math import ceil, inf
 from typing import Any
 
+from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.by_version import by_version
 from bridge.model.swarm.service import LATELY, MOVING, Service, Task
+from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
 from bridge.model.versions.names import state_config_name
@@ -57,6 +60,7 @@ class Seen:
         known: Ids of all nodes; None if not all are known.
         indexes: The version index of each service and Docker secret, by its id.
         nodes_written: When the swarm leader last wrote each node, by its id.
+        rollout: The rules that configure the kinds of services.
     """
 
     view: SwarmView
@@ -64,11 +68,12 @@ class Seen:
     known: frozenset[str] | None
     indexes: Mapping[str, int]
     nodes_written: Mapping[str, float] = field(default_factory=dict)
+    rollout: Rollout = field(default_factory=Rollout, kw_only=True)
 
     @cached_property
     def by_version(self) -> SwarmView:
         """The view that decisions are made on."""
-        return by_version(self.view)
+        return with_kinds(by_version(self.view), self.rollout)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -271,8 +276,8 @@ def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
         # It changed during the read, or is being updated.
         return False
     if service.reruns:
-        # Tasks of a job, or of a service without restarts, exit when they are done.
-        return True
+        # Tasks of a job exit when they are done. Only one that is then updated needs watching.
+        return not service.scales_to_zero or TaskHistory.of(service, tasks).has_run_out()
     # The desired number of tasks must run, all with the Spec's secrets. Tasks on nodes that are
     # down report nothing, and do not count.
     live = [task for task in tasks if task.live and not task.ghost]

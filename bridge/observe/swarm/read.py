@@ -13,6 +13,7 @@ from sys import intern
 from typing import Any, TypeVar
 
 from bridge.errors import NOT_UNDERSTOOD, NotFound, SwarmUnreachable
+from bridge.model.configuration.desired import Rollout
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
 from bridge.model.stored.requests import (
@@ -55,10 +56,15 @@ Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
 
-def look_at_swarm(swarm: Swarm, instance: str, now: float) -> SwarmView:
+def look_at_swarm(
+    swarm: Swarm, instance: str, now: float, *, rollout: Rollout | None = None
+) -> SwarmView:
     """Return services, tasks, secrets, nodes and the state config as one view: see ``see_swarm``.
 
     An inconsistent read is repeated, since a command has no next cycle to correct its answer.
+
+    Args:
+        rollout: The rules that configure the kinds of services; without them, all are guessed.
 
     Raises:
         SwarmUnreachable: The swarm gives no usable answer, or only part of one.
@@ -67,7 +73,7 @@ def look_at_swarm(swarm: Swarm, instance: str, now: float) -> SwarmView:
         observation = see_swarm(swarm, instance, now)
         if not observation.view.torn:
             break
-    return observation.by_version
+    return replace(observation, rollout=rollout or Rollout()).by_version
 
 
 def see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
@@ -379,6 +385,11 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         asks=asks_of(labels),
         may_complete=restart == "on-failure" and not _is_server(spec),
         restart_delay=policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO) / _NANO,
+        always_restarts=_kind(spec) != Kind.JOB and restart not in ("none", "on-failure"),
+        serves=_is_server(spec),
+        replicated_job="ReplicatedJob" in (spec.get("Mode") or {}),
+        created=_seconds(raw.get("CreatedAt")),
+        scaled=(previous or {}).get("Mode", spec.get("Mode")) != spec.get("Mode"),
     )
 
 

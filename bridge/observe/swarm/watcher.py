@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.errors import NotFound, NotGranted, SwarmRefused
+from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.cache import Again, Seen, SwarmCache
 from bridge.observe.swarm.read import see_again, see_swarm
@@ -18,13 +19,17 @@ class SwarmWatch:
 
     Args:
         instance: Name of the bridge.
+        rollout: The rules that configure the kinds of services.
 
     Attributes:
         cache: Must receive the swarm's events; until it does, every read is a full one.
         is_whole: Whether the latest read was a full one.
     """
 
-    def __init__(self, swarm: Swarm, instance: str, clock: Clock) -> None:
+    def __init__(
+        self, swarm: Swarm, instance: str, clock: Clock, *, rollout: Rollout | None = None
+    ) -> None:
+        self._rollout = rollout or Rollout()
         self._swarm = swarm
         self._instance = instance
         self._clock = clock
@@ -55,9 +60,8 @@ class SwarmWatch:
         now = self._clock.boot()
         self.cache.begin(now)
         observation = see_swarm(self._swarm, self._instance, self._clock())
-        observation = replace(
-            observation, view=replace(observation.view, container=self._container)
-        )
+        view = replace(observation.view, container=self._container)
+        observation = replace(observation, view=view, rollout=self._rollout)
         self.cache.keep(observation, now)
         self.is_whole = True
         return observation.by_version

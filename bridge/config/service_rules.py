@@ -1,0 +1,66 @@
+"""The keys that describe a service itself, whichever secrets it has."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Literal
+
+from bridge.keys.base import Model
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
+from bridge.sources.validation import mapping
+
+OnFinishedJob = Literal["hold", "scale_to_zero"]
+
+_KEYS = ("kind", "on_finished_job")
+
+
+class ServiceKeys(Model):
+    """How the bridge treats a service."""
+
+    kind: Literal["server", "worker", "job"] | None = None
+    """A `server` stays up. A `worker`, such as a timer, exits with 0 and is restarted. A `job` runs
+    to its end, and must not be run again. Absent: guessed from the service and its tasks."""
+    on_finished_job: OnFinishedJob | None = None
+    """Overrides `rollout.on_finished_job`."""
+
+
+def service_rules(
+    data: Mapping[str, Any], by_pattern: Mapping[str, ServiceKeys]
+) -> tuple[ServiceRule, ...]:
+    """Return the rules of a valid file: those below its secrets, then those for patterns."""
+    by_name: dict[str, dict[str, Any]] = {}
+    for _, service, key, value in _listed_keys(data):
+        by_name.setdefault(service, {})[key] = value
+    listed = [_rule(service, ServiceKeys(**keys)) for service, keys in by_name.items()]
+    return (*listed, *(_rule(pattern, keys) for pattern, keys in by_pattern.items()))
+
+
+def _rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
+    kind = ServiceKind(keys.kind) if keys.kind else None
+    if keys.on_finished_job is None:
+        return ServiceRule(pattern, kind)
+    return ServiceRule(pattern, kind, scales_to_zero=keys.on_finished_job == "scale_to_zero")
+
+
+def disagreements(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield the key and the error for each entry that describes a service unlike an earlier one."""
+    first: dict[tuple[str, str], tuple[str, object]] = {}
+    for secret, service, key, value in _listed_keys(data):
+        other_secret, other_value = first.setdefault((service, key), (secret, value))
+        if value != other_value:
+            message = (
+                f"`{key}` applies to the whole service, and {other_secret} gives {service} another"
+                " one: keep one of the two"
+            )
+            yield ("secrets", secret, "services", service), message
+
+
+def _listed_keys(data: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
+    """Yield the secret, service, key and value wherever a listed service has one of the keys."""
+    for secret, section in mapping(data.get("secrets")).items():
+        for service, files in mapping(mapping(section).get("services")).items():
+            entries = files if isinstance(files, list) else [files]
+            for entry in map(mapping, entries):
+                for key in _KEYS:
+                    if entry.get(key) is not None:
+                        yield secret, service, key, entry[key]
