@@ -33,7 +33,10 @@ def check(
         yield from check_http(settings.http)
     yield from check_receivers(settings.notify)
     yield from check_drivers(desired)
-    with closing(Vault(settings.vault)) as vault, closing(Swarm(settings.docker)) as swarm:
+    with (
+        closing(Vault.for_command(settings.vault)) as vault,
+        closing(Swarm(settings.docker)) as swarm,
+    ):
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         yield from check_status(vault, desired, settings.vault)
