@@ -40,7 +40,7 @@ def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:
-        message = f"the bridge's token may not use {rule.path}{to_grant(rule)}"
+        message = f"the bridge's token may not use {rule.path}" + to_grant(rule)
         yield Finding(Level.ERROR, "audit.transit", message, Exit.HELD)
     if missing:
         return
@@ -140,7 +140,7 @@ def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
         yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}")
         return
     problems = [
-        f"the bridge's token lacks capabilities on {rule.path}{to_grant(rule)}"
+        f"the bridge's token lacks capabilities on {rule.path}" + to_grant(rule)
         for rule in rules
         if "root" not in granted[rule.path] and not granted[rule.path] >= set(rule.capabilities)
     ]

@@ -29,7 +29,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:
-        message = f"the bridge's token may not read {rule.path}{to_grant(rule)}"
+        message = f"the bridge's token may not read {rule.path}" + to_grant(rule)
         yield Finding(Level.ERROR, _KEY, message, Exit.HELD)
     if missing:
         return
