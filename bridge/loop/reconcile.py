@@ -337,6 +337,7 @@ class Reconciler:
         return self._auditor.stops or self._wiring.must_not_act()
 
     def _record_outcome(self, outcome: Outcome) -> None:
+        self.outages.record_outcome(outcome)
         self._action_log.tell(outcome)
         self._state_log.know(outcome)
         self._auditor.tell(outcome)
