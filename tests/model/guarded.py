@@ -1,27 +1,43 @@
-"""Judges each write of a model's bridge by the guard's rules: none of them may be refused."""
+"""Passes each write of a model's bridge through the guard's own code: none may be refused."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+import base64
+import json
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Any, cast
+from unittest.mock import patch
 
-from bridge.errors import NotFound
-from bridge.guard.refusals import Outdated, Refused
-from bridge.guard.requests import count_in, references_in
-from bridge.guard.rules import Rules, new_baselines
-from bridge.guard.shown import bridge_labels
+from bridge.guard import calls, shown
+from bridge.guard.engine import Engine
+from bridge.guard.refusals import EngineError, Refused
+from bridge.guard.rules import Rules
+from bridge.guard.server import MAX_BODY
 from bridge.model.configuration.desired import Desired
 from bridge.model.content.payload import Concealed
-from bridge.model.stored.docker_secret import SECRET, DockerSecret
-from bridge.model.versions.labels import WOKEN
+from bridge.model.swarm import engine_rights as rights
 from tests.support.fakes import FakeSwarm
-from tests.support.fakes.store import Json
+from tests.support.fakes.store import Json, copied
+
+_FAKE_ID = re.compile("[a-z][0-9]+")
 
 
 class GuardedWrites:
-    """The writes of ``FakeSwarm``. They are carried out even if a guard would refuse them."""
+    """The writes of ``FakeSwarm``. They are carried out even if a guard would refuse them.
 
-    CALLS = frozenset(("create_secret", "set_secret_labels", "remove_secret", "update_service"))
+    The model also fails if the guard would write something else than the bridge has sent, as when
+    it drops a field.
+    """
+
+    CALLS = frozenset(
+        (
+            *("create_secret", "holds", "set_secret_labels", "remove_secret"),
+            *("create_config", "set_config_labels", "update_service"),
+        )
+    )
 
     def __init__(self, swarm: FakeSwarm, desired: Desired, fail: Callable[[Exception], None]):
         self._swarm = swarm
@@ -31,58 +47,110 @@ class GuardedWrites:
     def create_secret(
         self, name: str, data: Concealed, labels: Mapping[str, str], template_driver: str = ""
     ) -> str:
-        with self._judged():
-            siblings = [
-                s for s in self._secrets().values() if s.labels.get(SECRET) == labels[SECRET]
-            ]
-            self._rules.check_creation(DockerSecret("", name, 0, labels, template_driver), siblings)
+        body: Json = {"Name": name, "Labels": dict(labels), "Data": _base64(data)}
+        if template_driver:
+            body["Templating"] = {"Name": template_driver}
+        self._judge(rights.CREATE_SECRET, body)
         return self._swarm.create_secret(name, data, labels, template_driver)
+
+    def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
+        self._judge(rights.LABEL_SECRET, {"Data": _base64(data)}, secret_id)
+        return self._swarm.holds(secret_id, name, data)
 
     def set_secret_labels(
         self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
     ) -> None:
-        with self._judged():
-            raw = self._swarm.stored_secrets().get(secret_id)
-            if raw and raw["Version"]["Index"] == index:
-                present = _docker_secret(raw)
-                self._rules.check_labels(present, bridge_labels(labels))
-                for service_id, record in new_baselines(present.labels, labels).items():
-                    service = self._swarm.service(service_id)
-                    self._rules.check_record(labels[SECRET], record, service, self._secrets())
+        # The model's bridge reads the fake itself, so it repeats labels that a guard hides.
+        present = self._swarm.stored_secrets().get(secret_id, {"Spec": {"Labels": {}}})
+        labels_before = present["Spec"]["Labels"]
+        visible = shown.secret(present, self._rules.instance)["Spec"]["Labels"]
+        hidden = labels_before.keys() - visible.keys()
+        sent = {k: v for k, v in labels.items() if k not in hidden or v != labels_before[k]}
+        wanted = {"Labels": dict(labels)}
+        self._judge(rights.LABEL_SECRET, {"Labels": sent}, secret_id, index, wanted)
         self._swarm.set_secret_labels(secret_id, index, name, labels)
 
     def remove_secret(self, secret_id: str) -> None:
-        with self._judged():
-            if raw := self._swarm.stored_secrets().get(secret_id):
-                self._rules.check_removal(_docker_secret(raw))
+        self._judge(rights.REMOVE_SECRET, {}, secret_id)
         self._swarm.remove_secret(secret_id)
 
+    def create_config(self, name: str, data: bytes, labels: Mapping[str, str]) -> str:
+        self._judge(rights.CREATE_CONFIG, {"Name": name, "Labels": dict(labels)})
+        return self._swarm.create_config(name, data, labels)
+
+    def set_config_labels(self, config: Json, labels: Mapping[str, str]) -> None:
+        body = {"Labels": dict(labels)}
+        self._judge(rights.LABEL_CONFIG, body, config["ID"], config["Version"]["Index"])
+        self._swarm.set_config_labels(config, labels)
+
     def update_service(self, service_id: str, index: int, spec: Json) -> None:
-        with self._judged():
-            raw, secrets = self._swarm.service(service_id), self._secrets()
-            after = references_in(spec)
-            if raw["Version"]["Index"] == index and all(r.secret_id in secrets for r in after):
-                old, new = (
-                    (each.get("Labels") or {}).get(WOKEN, "") for each in (raw["Spec"], spec)
-                )
-                to_zero = count_in(spec) == 0 and count_in(raw["Spec"]) != 0
-                woken = "" if new == old else new
-                self._rules.check_update(raw, after, woken, secrets, to_zero=to_zero)
+        self._judge(rights.UPDATE_SERVICE, spec, service_id, index)
         self._swarm.update_service(service_id, index, spec)
 
-    def _secrets(self) -> dict[str, DockerSecret]:
-        return {key: _docker_secret(raw) for key, raw in self._swarm.stored_secrets().items()}
+    def _judge(
+        self,
+        right: rights.Right,
+        body: Json,
+        object_id: str = "",
+        index: int = 0,
+        wanted: Json | None = None,
+    ) -> None:
+        """Let the guard answer a request.
 
-    @contextmanager
-    def _judged(self) -> Iterator[None]:
+        Args:
+            wanted: The fields that the guard must write; by default those of the body.
+        """
+        engine, content = _Engine(self._swarm), json.dumps(body)
+        query = {"version": str(index)}
+        call = calls._Call(  # noqa: SLF001 - the fake's ids fit none of the guard's URLs
+            self._rules,
+            cast("Engine", engine),
+            object_id,
+            query,
+            json.loads(content),
+            record=lambda _: None,
+        )
+        if len(content) > MAX_BODY:
+            self._fail(AssertionError(f"the guard would refuse the size of {right}"))
         try:
-            with suppress(NotFound, Outdated):  # the bridge reads again, as after the engine's
-                yield
+            # After an error of the engine the bridge reads again, with or without a guard.
+            with patch.object(calls, "_ID", _FAKE_ID), suppress(EngineError):
+                calls._HANDLERS[right](call)  # noqa: SLF001 - as above
         except Refused as refusal:
             self._fail(AssertionError(f"the guard's rule {refusal.rule} would refuse: {refusal}"))
+        if engine.written is not None:
+            differing = [k for k, v in (wanted or body).items() if engine.written.get(k) != v]
+            if differing:
+                self._fail(AssertionError(f"the guard would write other {differing} in {right}"))
 
 
-def _docker_secret(raw: Json) -> DockerSecret:
-    spec = raw["Spec"]
-    driver = (spec.get("Templating") or {}).get("Name", "")
-    return DockerSecret(raw["ID"], spec["Name"], 0, spec.get("Labels") or {}, driver)
+class _Engine:
+    """Answers the guard's reads from the fake's store, and only notes its write."""
+
+    def __init__(self, swarm: FakeSwarm) -> None:
+        self._store = swarm._store  # noqa: SLF001 - the models count the reads of the fake's calls
+        self.written: Json | None = None
+
+    def call(self, method: str, path: str, body: Json | None = None, **query: Any) -> Any:
+        if method != "GET":
+            self.written = body
+            return {}
+        kind, _, object_id = path.strip("/").partition("/")
+        objects = getattr(self._store, kind)
+        if not object_id:
+            filters = json.loads(query["filters"])
+            return copied([raw for raw in objects.values() if _matches(raw, filters)])
+        if object_id not in objects:
+            raise EngineError(HTTPStatus.NOT_FOUND, "not found")
+        return copied(objects[object_id])
+
+
+def _matches(raw: Json, filters: Mapping[str, list[str]]) -> bool:
+    if "id" in filters:
+        return raw["ID"] in filters["id"]
+    pairs = (text.partition("=") for text in filters["label"])
+    return all(raw["Spec"]["Labels"].get(key) == value for key, _, value in pairs)
+
+
+def _base64(data: Concealed) -> str:
+    return base64.b64encode(data.reveal()).decode()
