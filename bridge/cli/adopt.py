@@ -13,7 +13,7 @@ import click
 from bridge.cli.completion import configured
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, print_json
-from bridge.errors import Exit, VaultRefused
+from bridge.errors import Exit, NotGranted, VaultRefused
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -28,7 +28,8 @@ if TYPE_CHECKING:
     "patterns",
     multiple=True,
     metavar="GLOB",
-    help="Names of hand-made Docker secrets besides NAME and NAME_vN, such as 'db-password-*'.",
+    help="Names of hand-made Docker secrets besides NAME and NAME_vN, such as 'db-password-*'."
+    " Behind the guard, list them in `adopt_names` instead.",
 )
 @click.option("--dry-run", is_flag=True, help="Show what would be adopted, and write nothing.")
 @click.option("--reason", default="", help="Why, in your words; it is stored and shown.")
@@ -55,6 +56,9 @@ def adopt(
 
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
+
+    The guard allows only the names that an entry below `secrets` gives. For others, such as those
+    of a tree, `adopt` prints the entry to add.
     """
     from bridge.operate.follow import follow
     from bridge.operate.requests import Operator
@@ -65,7 +69,7 @@ def adopt(
         raise click.UsageError("--pattern goes with one NAME")
     configuration = options.load()
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        adoptable, refused = _find_adoptable(configuration, names, swarm, patterns)
+        adoptable, refused = _find_adoptable(configuration, names, swarm, patterns, options.config)
         if not options.as_json:
             _print_comparisons(adoptable)
         is_requested = bool(adoptable) and not dry_run
@@ -90,7 +94,13 @@ def _print_result(
     *,
     asks: bool,
 ) -> None:
-    """Print the refusals, or with ``--json`` the whole result."""
+    """Print the warnings and refusals, or with ``--json`` the whole result."""
+    from bridge.model.swarm.stack_files import file_warning
+
+    for comparisons in adoptable.values():
+        for compared in comparisons:
+            if warning := file_warning(compared.docker):
+                say(f"Unless you have edited it already: {warning}", err=True)
     if options.as_json:
         secrets = {
             name: [_comparison_json(compared) for compared in comparisons]
@@ -103,9 +113,16 @@ def _print_result(
 
 
 def _find_adoptable(
-    configuration: Configuration, names: tuple[str, ...], swarm: Swarm, patterns: tuple[str, ...]
+    configuration: Configuration,
+    names: tuple[str, ...],
+    swarm: Swarm,
+    patterns: tuple[str, ...],
+    config: str,
 ) -> tuple[dict[str, tuple[Compared, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
+    from bridge.cli.adopt_entry import guards_refusal
+    from bridge.cli.launched import stack_has_guard
+    from bridge.model.swarm.engine_rights import GUARDED
     from bridge.observe.swarm.read import look_at_swarm
     from bridge.operate.adopt import CannotAdopt, compare, secrets_of
     from bridge.servers.vault import Vault
@@ -114,7 +131,8 @@ def _find_adoptable(
     adoptable: dict[str, tuple[Compared, ...]] = {}
     refused: dict[str, str] = {}
     view = look_at_swarm(swarm, desired.instance, now)
-    with closing(Vault(configuration.settings.vault)) as vault:
+    is_guarded = GUARDED in swarm.version() or stack_has_guard()
+    with closing(Vault.for_command(configuration.settings.vault)) as vault:
         secrets = secrets_of(desired, names, vault, view, now)
         owners = {
             n: secret.name
@@ -124,6 +142,13 @@ def _find_adoptable(
         for name in names or secrets:
             if name not in secrets:
                 refused[name] = "it is not in the configuration: add it there first"
+                continue
+            if is_guarded and (
+                refusal := guards_refusal(
+                    secrets[name], desired, view, config=config, patterns=patterns, owners=owners
+                )
+            ):
+                refused[name] = refusal
                 continue
             servers = vault, swarm
             try:
@@ -136,14 +161,15 @@ def _find_adoptable(
                     patterns=patterns,
                     owners=owners,
                 )
-            except (CannotAdopt, VaultRefused) as error:  # other secrets can still be adopted
-                refused[name] = str(error)
+            except (CannotAdopt, VaultRefused, NotGranted) as error:
+                refused[name] = str(error)  # other secrets can still be adopted
                 continue
             if comparisons:
                 adoptable[name] = comparisons
             elif names:
+                finder = "`adopt_names` in its entry" if is_guarded else "--pattern"
                 refused[name] = (
-                    f"nothing was made by hand that is called {name} or {name}_vN; --pattern finds"
+                    f"nothing was made by hand that is called {name} or {name}_vN; {finder} finds"
                     " other names"
                 )
     return adoptable, refused

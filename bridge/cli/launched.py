@@ -100,6 +100,24 @@ def _prepare_edited(engine: Engine, launcher: Launcher, config: str, *, login: b
         install_secrets(deployment.read_secrets())
 
 
+def stack_has_guard() -> bool:
+    """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
+    if not is_launched():
+        return False
+    from bridge.cli.init.stack import has_guard
+    from bridge.model.swarm.service import GUARD
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.guarding import SERVICE
+    from bridge.sidecar.launcher import Launcher
+
+    launcher = Launcher.of(os.environ)
+    if has_guard(launcher.stack_file):
+        return True
+    with open_engine() as engine:
+        proxy = engine.services(launcher.stack).get(f"{launcher.stack}_{SERVICE}")
+    return proxy is not None and GUARD in (proxy["Spec"].get("Labels") or {})
+
+
 def stack_findings(config: str) -> list[Finding]:
     """Return the conflicts between configuration and stack; none without a launcher."""
     if not is_launched():

@@ -22,6 +22,7 @@ from bridge.decide.switch import switch_aliases
 from bridge.decide.upkeep import keep_up
 from bridge.decide.versions.choose import choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
+from bridge.decide.versions.refused_adoptions import with_revived_adoptions
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -32,6 +33,7 @@ def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -
     """Return the plan of one cycle; the same arguments always give the same plan."""
     # 0. Expand trees and service labels into a plain list of secrets.
     resolution = resolved(desired, world)
+    world = with_revived_adoptions(world, resolution.desired)
     context = Context(resolution.desired, world, memory, now, resolution.holds)
 
     # 1. Choose each secret's version, or generation for a leased credential.

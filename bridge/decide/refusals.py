@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
+from bridge.decide.versions.refused_adoptions import ends_an_adoption
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, concerns
 from bridge.model.cycle.conditions import Condition, Hold
@@ -54,11 +55,13 @@ def _refused(names: frozenset[str], memory: Memory) -> dict[str, Refusal]:
     somebody may have to act.
     """
     by_name: dict[str, Refusal] = {}
-    for backoff in memory.backoffs.values():
+    for key, backoff in memory.backoffs.items():
         if backoff.passes and backoff.tries < OFTEN:
             continue
         if backoff.reason == Reason.REVOCATION_FAILED:
             continue  # it is final, so it is recorded on the version and not retried
+        if ends_an_adoption(key, backoff):
+            continue  # it would show the rollouts of the next minutes as held
         services = (backoff.service,) if backoff.service else ()
         for name in names & set(backoff.secrets):
             earlier = by_name.get(name)

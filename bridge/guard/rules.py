@@ -37,8 +37,8 @@ Json = Mapping[str, Any]
 Labels = Mapping[str, str]
 DockerSecrets = Mapping[str, DockerSecret]
 
-MAX_WOKEN = 256
-"""Characters of the one label that may be written on a service."""
+MAX_WOKEN = 64 * 1024
+"""Characters of the one label that may be written on a service; it lists nodes that went down."""
 
 _FIXED = (INSTANCE, SECRET, FILE, PARTS, ALIAS_FILE)
 _VERSION = r"_v[0-9]+(_[a-z2-7]{1,4})?"
@@ -114,7 +114,7 @@ class Rules:
     def check_comparison(self, present: DockerSecret) -> None:
         """Allow a guess of the content for the instance's own, and for what it may adopt."""
         is_own = secret_of(present.labels, self.instance) is not None
-        if not is_own and not any(self._may_adopt(name, present) for name in self._listed):
+        if not is_own and not any(self.may_adopt(name, present) for name in self._listed):
             raise self._not_adoptable(present)
 
     def check_labels(self, present: DockerSecret, wanted: Labels) -> None:
@@ -122,7 +122,10 @@ class Rules:
         name = secret_of(present.labels, self.instance)
         was_adopted = ADOPTED in present.labels
         adopts = name is None or (ADOPTED in wanted and not was_adopted)
-        if adopts and not self._may_adopt(secret_of(wanted, self.instance), present):
+        adopter = secret_of(wanted, self.instance)
+        if adopts and adopter and not self.configured(adopter):
+            raise Refused(Rule.NAME, f"{adopter} is no configured secret")
+        if adopts and not self.may_adopt(adopter, present):
             raise self._not_adoptable(present)
         if name is None:
             return
@@ -132,8 +135,8 @@ class Rules:
             if wanted.get(label) != present.labels.get(label):
                 raise Refused(Rule.LABELS, f"the label {label} of {present.name} is fixed")
 
-    def _may_adopt(self, name: str | None, present: DockerSecret) -> bool:
-        """Not into a tree, whose pattern may match any Docker secret."""
+    def may_adopt(self, name: str | None, present: DockerSecret) -> bool:
+        """Return whether a secret may adopt a Docker secret. A tree's pattern could match any."""
         secret = self._listed.get(name or "")
         if secret is None or present.labels.get(INSTANCE, self.instance) != self.instance:
             return False

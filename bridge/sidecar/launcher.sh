@@ -119,12 +119,13 @@ fi
 
 bridge=$(bridges) || fail 4 "the engine at $socket does not answer: start Docker"
 bridge=${bridge%%"$newline"*}  # the newest
-subcommand='' before='' watch='' image=${BRIDGE_IMAGE:-}
+subcommand='' before='' watch='' patterns='' image=${BRIDGE_IMAGE:-}
 for word; do
   case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac
   case $before in
     --image) image=$word ;;
     --admin-token-env) pass "$word" ;;
+    --pattern) patterns="$patterns${patterns:+, }'$word'" ;;
     -c | --config) ;;
     --reason | --log-level | --log-format) before=''; continue ;;
     *) case $word in -*) ;; *) subcommand=${subcommand:-$word} ;; esac ;;
@@ -204,7 +205,8 @@ case $subcommand:$* in
     fi ;;
   adopt:*--pattern*)
     volume=$(guards_volume)
-    [ -z "$volume" ] || fail 2 "the guard adopts only configured names: use \`adopt_names\` in place of --pattern" ;;
+    [ -z "$volume" ] || fail 2 "the guard adopts only configured names. Add this to the secret's entry below \`secrets\`, and repeat \`adopt\` without --pattern:
+    adopt_names: [$patterns]" ;;
 esac
 if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
 if [ -n "$watch" ]; then  # Docker would leave it running when the terminal or the pipe is gone

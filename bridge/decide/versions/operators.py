@@ -20,6 +20,7 @@ from bridge.decide.versions.commands import (
     lifted,
 )
 from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
@@ -79,13 +80,18 @@ def _carry_out(target: Target, context: Context) -> Chain:
     if answer is None:
         return ()
     if isinstance(answer, str):
-        refused_request = replace(request, refused=answer)
-        label = f"{WISH}{name}"
-        put, drop = {label: refused_request.write()}, {label: request.written}
-        return (NoteState(name, put, drop, Reason.WISH_REFUSED, answer),)
+        return (_refusal_note(name, request, replace(request, refused=answer)),)
+    if refused := refused_by_guard(target.secret, request, answer, context):
+        return (_refusal_note(name, request, refused),)
     if request.do == Do.ROTATE and answer:
         return answer  # the request stays until the new generation exists
     return (*answer, _completion_note(name, request))
+
+
+def _refusal_note(name: str, request: OperatorRequest, refused: OperatorRequest) -> NoteState:
+    label = f"{WISH}{name}"
+    put, drop = {label: refused.write()}, {label: request.written}
+    return NoteState(name, put, drop, Reason.WISH_REFUSED, refused.refused)
 
 
 def _evaluate_request(

@@ -48,6 +48,7 @@ class OperatorRequest:
         to: For ``rollback``: the target version. For ``rotate``: the generation to replace. It is
             fixed when the request is written, which makes the request idempotent.
         refused: Why the request cannot be fulfilled; empty while it can.
+        refused_with: For an ``adopt`` that the guard refused: the secret's ``adopt_names`` then.
         at_once: For ``rotate``: whether the former generation is revoked without grace.
         first: For ``rotate``: whether it is revoked before services are rolled rather than after.
         secret: For ``rollback``: the name of the target Docker secret, if the version has several
@@ -73,6 +74,7 @@ class OperatorRequest:
     by: str = ""
     adopts: tuple[Adopted, ...] = ()
     then: tuple[OperatorRequest, ...] = ()
+    refused_with: tuple[str, ...] | None = None
     read_from: str = field(default="", repr=False, compare=False)
 
     @property
@@ -99,7 +101,9 @@ class OperatorRequest:
 
     def write(self) -> str:
         """Return the label's value."""
-        raw = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
+        raw: dict[str, object] = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
+        if self.refused_with is not None:
+            raw["refused_with"] = self.refused_with
         optional = {"refused": self.refused, "at_once": self.at_once, "first": self.first}
         optional |= {"secret": self.secret, "shape": self.shape, "by": self.by}
         optional |= {"deletion": self.deletion}
@@ -113,6 +117,7 @@ class OperatorRequest:
         try:
             raw = json.loads(text)
             to = raw.get("to")
+            refused_with = raw.get("refused_with")
             return cls(
                 do=Do(raw["do"]),
                 at=str(raw["at"]),
@@ -127,6 +132,7 @@ class OperatorRequest:
                 by=str(raw.get("by", "")),
                 adopts=tuple(map(Adopted.read, raw.get("adopts", ()))),
                 then=tuple(request for text in raw.get("then", ()) if (request := cls.read(text))),
+                refused_with=None if refused_with is None else tuple(map(str, refused_with)),
                 read_from=text,
             )
         except (ValueError, KeyError, TypeError, AttributeError):

@@ -1,0 +1,74 @@
+"""For `adopt` behind the guard: the names that it would refuse, and the entry that allows them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from bridge.config.include import read_whole
+from bridge.decide.versions.adoption import made_for, never_adopted
+from bridge.encode.yaml import inline
+from bridge.guard.rules import Rules
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.swarm.view import SwarmView
+
+_SHARED_KEYS = (
+    *("format", "template", "decode", "trailing_newline", "template_driver"),
+    *("max_age", "alias"),
+)
+"""The keys that mean the same in a tree and in an entry below ``secrets``."""
+
+
+def guards_refusal(
+    secret: DesiredSecret,
+    desired: Desired,
+    view: SwarmView,
+    *,
+    config: str,
+    patterns: Collection[str],
+    owners: Mapping[str, str],
+) -> str | None:
+    """Return why the guard would refuse to adopt a secret's hand-made Docker secrets, if it would.
+
+    Args:
+        desired: The configuration, without the secrets of its trees.
+        config: Its file.
+        patterns, owners: As for ``compare``.
+    """
+    if never_adopted(secret):
+        return None  # only its aliases are handed over, which the guard allows
+    rules = Rules(desired, max_versions=0)
+    further = (*patterns, *secret.adopt_names, *(alias for _, alias in secret.aliases))
+    refused = sorted(
+        hand_made.name
+        for hand_made in made_for(desired.instance, secret.name, further, view)
+        if owners.get(hand_made.name, secret.name) == secret.name
+        and not rules.may_adopt(secret.name, hand_made)
+    )
+    if not refused:
+        return None
+    adopt_names = [*secret.adopt_names, *refused]
+    if rules.is_listed(secret.name):
+        return (
+            "the guard adopts only configured names. Give its entry this line, and repeat `adopt`"
+            f" without --pattern:\n    adopt_names: {inline(adopt_names)}"
+        )
+    entry = _entry_in_place_of_tree(secret, desired, config) | {"adopt_names": adopt_names}
+    return (
+        "the guard adopts nothing into a tree. Add this entry below `secrets`, and repeat `adopt`:"
+        f"\n  {inline(secret.name)}: {inline(entry)}"
+    )
+
+
+def _entry_in_place_of_tree(secret: DesiredSecret, desired: Desired, config: str) -> dict[str, Any]:
+    """Return the entry that gives a tree's secret the same source and content."""
+    for tree, keys in zip(desired.trees, read_whole(config).data["trees"], strict=True):
+        path = tree.place.path_of(secret.source)
+        if path is None or not tree.has(path) or tree.name_of(path) != secret.name:
+            continue
+        whole_path = f"{keys['kv']['prefix'].strip('/')}/{path}".lstrip("/")
+        kv = {"mount": keys["kv"]["mount"], "path": whole_path}
+        if keys.get("field"):
+            kv["field"] = keys["field"]
+        return {"kv": kv} | {key: keys[key] for key in _SHARED_KEYS if keys.get(key) is not None}
+    raise LookupError(secret.name)

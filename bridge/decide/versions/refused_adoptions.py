@@ -1,0 +1,84 @@
+"""Adoptions that the guard refuses. They hold up nothing, and wait for other ``adopt_names``.
+
+The request is stored as refused, so that the secret rotates again. It counts as pending once its
+entry has other ``adopt_names``: `adopt` may run before the bridge and its guard get that edit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+from bridge.decide.context import Context
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.cycle.actions import Annotate, action_key
+from bridge.model.cycle.memory import Backoff
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.engine_rights import GUARD_RULE, guard_rule_in
+from bridge.model.text.times import moment
+
+_NOT_CONFIGURED = "name"
+"""The guard's rule for a secret that its configuration lacks."""
+
+
+def refused_by_guard(
+    secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
+) -> OperatorRequest | None:
+    """Return the refused request to store, if the guard has refused a write of an adoption."""
+    if request.do != Do.ADOPT:
+        return None
+    for note in notes:
+        backoff = context.memory.backoffs.get(action_key(note))
+        if backoff is None or backoff.until <= moment(request.at):
+            continue  # the failure of an earlier request says nothing about this one
+        rule = _final_rule(backoff)
+        if rule is None:
+            continue
+        remedy = _remedy(secret, note.docker_name)
+        message = f"{GUARD_RULE} `{rule}` does not allow it for {note.docker_name}: {remedy}"
+        return replace(request, refused=message, refused_with=secret.adopt_names)
+    return None
+
+
+def ends_an_adoption(key: str, backoff: Backoff) -> bool:
+    """Return whether a backoff is of a write that is not retried: its request reports it."""
+    return key.endswith(f" {Reason.ADOPTED}") and _final_rule(backoff) is not None
+
+
+def _final_rule(backoff: Backoff) -> str | None:
+    rule = guard_rule_in(backoff.message)
+    if rule == _NOT_CONFIGURED:
+        return None  # as during a deploy; nothing of the secret can rotate until the guard has it
+    return rule
+
+
+def _remedy(secret: DesiredSecret, docker_name: str) -> str:
+    command = f"`vault-bridge adopt {secret.name}`"
+    if any(fnmatchcase(docker_name, pattern) for pattern in secret.adopt_names):
+        return f"give the guard the bridge's configuration, and repeat {command}"
+    return (
+        f"the bridge tries again once its entry {secret.name} below `secrets` has"
+        f" `adopt_names: [{docker_name}]`. For a secret of a tree, {command} prints the entry"
+    )
+
+
+def with_revived_adoptions(world: World, desired: Desired) -> World:
+    """Return the world in which such requests are pending again, if they may succeed now."""
+    requests = world.swarm.wishes
+    if all(request.refused_with is None for request in requests.values()):
+        return world
+    revived = {}
+    for secret in desired.secrets:
+        request = requests.get(secret.name)
+        if request is None or request.refused_with is None:
+            continue
+        # Once the hand-made Docker secrets are removed, the request ends without a write.
+        is_left = any(adopted.secret_id in world.swarm.secret_by_id for adopted in request.adopts)
+        if request.refused_with != secret.adopt_names or not is_left:
+            revived[secret.name] = replace(request, refused="", refused_with=None)
+    if not revived:
+        return world
+    return replace(world, swarm=replace(world.swarm, wishes={**requests, **revived}))
