@@ -98,6 +98,9 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
         ContentRefused: The fields do not fit the format, or the engine would reject the value. The
             message names fields but quotes no value.
     """
+    if not fields:
+        # Terraform writes such a version when only the path's metadata changes.
+        raise ContentRefused(Reason.CONTENT_EMPTY, "it has no field at all")
     match content.format:
         case Format.RAW:
             data = _raw(fields, content)

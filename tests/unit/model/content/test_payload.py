@@ -12,8 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import Content, Format
+from bridge.model.configuration.desired import Content, Format, TrailingNewline
 from bridge.model.content.payload import MAX_BYTES, Concealed, render
+from bridge.model.reasons import Reason
 
 RAW = Content(format=Format.RAW, field="password")
 JSON = Content(format=Format.JSON)
@@ -34,6 +35,7 @@ def test_raw_is_the_text_as_it_is(text: str) -> None:
         | st.integers()
         | st.text(st.characters(exclude_categories=["Cs"]))
         | st.lists(st.booleans()),
+        min_size=1,
     )
 )
 def test_json_reads_back_as_the_original_fields(fields: dict[str, Any]) -> None:
@@ -76,3 +78,20 @@ def test_concealed_value_is_never_printed_or_pickled() -> None:
     with pytest.raises(TypeError):
         pickle.dumps(value)
     assert copy.deepcopy(value) is value
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        RAW,
+        JSON,
+        Content(format=Format.JSON, trailing_newline=TrailingNewline.ADD),
+        Content(format=Format.DOTENV),
+        Content(format=Format.TEMPLATE, template="password={{ password | default('') }}"),
+        Content(format=Format.TEMPLATE, template="[section]"),
+    ],
+)
+def test_version_without_any_field_is_empty_in_every_format(content: Content) -> None:
+    with pytest.raises(ContentRefused) as refusal:
+        render({}, content)
+    assert refusal.value.reason == Reason.CONTENT_EMPTY
