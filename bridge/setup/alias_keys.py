@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from bridge.decide.versions.withheld import Purpose, withheld
 from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import name_of_file
 from bridge.setup.stack_file import Stack
@@ -57,8 +57,4 @@ def _is_usable(name: str, instance: str, swarm: SwarmView) -> bool:
     alias = swarm.alias_by_id.get(holder.id)
     version_id = alias.version_id if alias else holder.id
     version = swarm.mirror_by_id.get(version_id or "")
-    if version is None:
-        return True
-    is_retired = version.leased is not None and version.leased.over
-    is_destroyed = version.deletion == Deletion.DESTROYED and version.allowed != version.deletion
-    return not (version.declared_unused or is_retired or is_destroyed)  # I15
+    return version is None or withheld(version, Purpose.DEPLOY) is None

@@ -12,12 +12,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.versions.withheld import Facts, Purpose, withheld
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.documents import Deletion
 from bridge.model.versions.names import name_of_file
 from bridge.setup.alias_keys import alias_names
 from bridge.setup.stack_file import Stack
@@ -101,14 +101,9 @@ def current_names(desired: Desired, swarm: SwarmView) -> Names:
 def _may_be_deployed(
     version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    if version.quarantined or (version.leased and version.leased.over):
-        return False
-    if version.declared_unused:
-        return False
-    if version.deletion in (Deletion.NONE, version.allowed):
-        return True
-    # A deploy with it changes nothing if all services have it already (I9).
-    return {other.id for other in versions if other.id in swarm.services_by_secret} == {version.id}
+    in_specs = {other.id for other in versions if other.id in swarm.services_by_secret}
+    facts = Facts(is_everywhere=in_specs == {version.id})
+    return withheld(version, Purpose.RENDER, facts) is None
 
 
 def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:

@@ -12,11 +12,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.withheld import Purpose, withheld
 from bridge.model.stored.marks import OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.documents import Deletion
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -69,8 +69,8 @@ def _baseline(case: _Case) -> References | None:
     record = case.current.open_record(case.service_id)
     if record is None or record.back or record.before_ids & target.ended:
         return None
-    withheld = (version for version in target.mirrors if version.id in target.ended)
-    if not record.before and any(version.has_baked(case.service_id) for version in withheld):
+    unusable = (version for version in target.mirrors if version.id in target.ended)
+    if not record.before and any(version.has_baked(case.service_id) for version in unusable):
         return None  # it has run with the file since, and a rollback must not take that away (I3)
     for version in target.mirrors:
         if version.id not in record.before_ids:
@@ -195,30 +195,26 @@ def rollback_target(
 def _withheld_ids(service_id: str, target: Target, current: SecretVersion) -> set[str]:
     """Return the ids of the versions to which a service may not be rolled back."""
     others = (version for version in target.own if version != current)
-    withheld = {v.id for v in others if not _may_return_to(v, service_id, target, current)}
+    ids = {v.id for v in others if not _may_return_to(v, service_id, target, current)}
     wanted = target.suspect_for(service_id) or target.for_service(service_id)
-    if wanted and wanted.id in withheld:
+    if wanted and wanted.id in ids:
         # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
-        withheld |= {v.id for v in target.mirrors if current.order < v.order and not v.withdrawn}
-    return withheld
+        ids |= {v.id for v in target.mirrors if current.order < v.order and not v.withdrawn}
+    return ids
 
 
 def _may_return_to(
     version: SecretVersion, service_id: str, target: Target, current: SecretVersion
 ) -> bool:
-    if version.declared_unused:
-        return False
     record = current.open_record(service_id)
-    had_version = version.has_baked(service_id) or bool(record and version.id in record.before_ids)
-    failed_elsewhere = set(version.failed_services) - {service_id}
-    if failed_elsewhere and not (version.good or had_version):
-        return False
-    deletion = target.deletion_of(version)
-    if deletion != Deletion.DELETED:
-        return deletion == Deletion.NONE
-    # People delete a former version to tidy up, and `delete_version_after` does so by itself.
-    is_newer = version in target.mirrors and current.order < version.order
-    return had_version and not is_newer
+    was_baseline = record is not None and version.id in record.before_ids
+    facts = replace(
+        target.facts_of(version),
+        service_id=service_id,
+        had_it=was_baseline or version.has_baked(service_id),
+        is_newer=version in target.mirrors and current.order < version.order,
+    )
+    return withheld(version, Purpose.ROLLBACK, facts) is None
 
 
 def _first_match(rules: _Rules, case: _Case, why: str) -> Rollback | None:

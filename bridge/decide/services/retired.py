@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.withheld import Purpose, withheld
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import moment
-from bridge.model.versions.documents import Deletion
 from bridge.model.versions.names import names_by_hand
 
 HandMade = Mapping[str, tuple[str, ...]]
@@ -98,16 +98,15 @@ def _retirement_times(service: Service, target: Target, hand_made: HandMade) -> 
 
 
 def _retired_since(version: SecretVersion, target: Target) -> float | None:
+    if withheld(version, Purpose.DEPLOY, target.facts_of(version)) is None:
+        return None
     if version.declared_unused:
         return moment(version.retired or version.unused)
-    lease_retired = version.leased is not None and version.leased.over
-    if not lease_retired and target.deletion_of(version) != Deletion.DESTROYED:
-        return None
     # Until a newer version is good, services may just not have left this one yet (I9).
     good_times = [moment(v.good) for v in target.mirrors if v.good and version.order < v.order]
     if not good_times:
         return None
-    if version.leased and lease_retired:
+    if version.leased:
         return max(min(good_times), moment(version.leased.retiring or version.leased.ended))
     return min(good_times)
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import dropwhile, takewhile
 
+from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Hold
@@ -23,6 +24,7 @@ from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.verdicts import Verdict
+from bridge.model.swarm.stack_files import after_stack_edit
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import instant, timestamp
@@ -100,16 +102,17 @@ class Target:
 
     def deletion_of(self, version: SecretVersion) -> Deletion:
         """Return a version's deletion in Vault, unless an operator chose it despite that."""
+        return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
+
+    def facts_of(self, version: SecretVersion) -> Facts:
+        """Return what this cycle knows about a version, for ``withheld``."""
         deletion = self.deletions.get(version.id, Deletion.NONE)
-        return Deletion.NONE if deletion == version.allowed else deletion
+        return Facts(deletion=deletion, ended=version.id in self.ended)
 
     def why_withheld(self, version: SecretVersion) -> str | None:
         """Return why the bridge gives a version to no further service (I15); None if it may."""
-        if deletion := self.deletion_of(version):
-            return f"{version.docker_name} is {deletion} in Vault"
-        if version.declared_unused:
-            return f"{version.docker_name} was declared unused, so its value may be revoked"
-        return None
+        cause = withheld(version, Purpose.ROLLOUT, self.facts_of(version))
+        return f"{version.docker_name} {cause.value}" if cause else None
 
     def _from_rollback(self) -> Iterator[SecretVersion]:
         return dropwhile(lambda version: not version.rolled_back, self.mirrors)
@@ -369,9 +372,10 @@ def _name_taken(
     elif secret.content.files:
         message = f"a secret {holder.name} exists without a bridge's labels: write another version"
     else:
+        advice = after_stack_edit(f"`vault-bridge adopt {secret.name}` takes it over", holder)
         message = (
             f"a secret {holder.name} exists without a bridge's labels: where somebody made it by"
-            f" hand, or removed them, `vault-bridge adopt {secret.name}` takes it over"
+            f" hand, or removed them, {advice}"
         )
     return _hold(secret, Reason.NOT_OWNED, message)
 

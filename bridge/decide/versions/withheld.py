@@ -1,0 +1,123 @@
+"""Decide whether a version may reach a task (I15).
+
+Rollouts, rollbacks, ``render`` and the check of deploys all ask ``withheld``. Where their answers
+differ, ``EXCEPTIONS`` says how and why.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Deletion
+
+
+class Purpose(Enum):
+    """The way in which a version would reach a task."""
+
+    ROLLOUT = auto()  # the bridge moves a service, or an alias, forward to it
+    ROLLBACK = auto()  # the bridge returns a service to it
+    RENDER = auto()  # `render` names it for the next deploy
+    DEPLOY = auto()  # a stack file names it already, by its own name or by an alias
+
+
+class Cause(Enum):
+    """A reason to withhold a version. The value completes a sentence about the version."""
+
+    DESTROYED = "is destroyed in Vault"
+    DELETED = "is deleted in Vault"
+    DECLARED_UNUSED = "was declared unused, so its value may be revoked"
+    ENDED = "has a credential that is retired or no longer valid"
+    FAILED_ELSEWHERE = "failed on another service"
+    QUARANTINED = "is set aside"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Facts:
+    """Knowledge about a version beyond its labels. A caller gives what it has.
+
+    Attributes:
+        deletion: Its deletion by Vault's latest answer; None to go by its label.
+        ended: Whether Vault, the database or the clock shows that its credential is invalid.
+        service_id: The service that would get it; None if there is no particular one.
+        had_it: Whether that service has baked on it, or had it before its open rollout.
+        is_newer: Whether it is newer than the version that the service has now.
+        is_everywhere: Whether all services of the secret have it already.
+    """
+
+    deletion: Deletion | None = None
+    ended: bool = False
+    service_id: str | None = None
+    had_it: bool = False
+    is_newer: bool = False
+    is_everywhere: bool = False
+
+
+def _always(_version: SecretVersion, _facts: Facts) -> bool:
+    return True
+
+
+def _was_the_former_version(_: SecretVersion, facts: Facts) -> bool:
+    return facts.had_it and not facts.is_newer
+
+
+def _is_known_to_work(version: SecretVersion, facts: Facts) -> bool:
+    return bool(version.good) or facts.had_it
+
+
+def _is_everywhere(_: SecretVersion, facts: Facts) -> bool:
+    return facts.is_everywhere
+
+
+EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool]] = {
+    # People delete a former version to tidy up, and `delete_version_after` does so by itself.
+    (Cause.DELETED, Purpose.ROLLBACK): _was_the_former_version,
+    (Cause.DELETED, Purpose.DEPLOY): _always,
+    # A deploy with it changes nothing, and one without it would change all services (I9).
+    (Cause.DELETED, Purpose.RENDER): _is_everywhere,
+    (Cause.DESTROYED, Purpose.RENDER): _is_everywhere,
+    (Cause.FAILED_ELSEWHERE, Purpose.ROLLBACK): _is_known_to_work,
+    # Admission holds these service by service, since a suspect gets one more try (I11).
+    (Cause.FAILED_ELSEWHERE, Purpose.ROLLOUT): _always,
+    (Cause.QUARANTINED, Purpose.ROLLOUT): _always,
+    (Cause.QUARANTINED, Purpose.ROLLBACK): _always,
+    # The value is valid. The bridge rolls the service back, and switches the alias.
+    (Cause.FAILED_ELSEWHERE, Purpose.DEPLOY): _always,
+    (Cause.QUARANTINED, Purpose.DEPLOY): _always,
+}
+"""The condition under which a cause does not withhold a version. Without an entry it does."""
+
+
+def withheld(version: SecretVersion, purpose: Purpose, facts: Facts | None = None) -> Cause | None:
+    """Return the first cause that keeps a version from tasks; None if it may reach them."""
+    facts = facts or Facts()
+    for cause in _causes(version, facts):
+        is_excepted = EXCEPTIONS.get((cause, purpose))
+        if is_excepted is None or not is_excepted(version, facts):
+            return cause
+    return None
+
+
+def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
+    """Return a deletion, unless an operator chose the version despite it."""
+    return Deletion.NONE if deletion == version.allowed else deletion
+
+
+def _causes(version: SecretVersion, facts: Facts) -> Iterator[Cause]:
+    known_deletion = version.deletion if facts.deletion is None else facts.deletion
+    deletion = effective_deletion(version, known_deletion)
+    if deletion == Deletion.DESTROYED:
+        yield Cause.DESTROYED
+    if deletion == Deletion.DELETED:
+        yield Cause.DELETED
+    if version.declared_unused:
+        yield Cause.DECLARED_UNUSED
+    if facts.ended or (version.leased and version.leased.over):
+        yield Cause.ENDED
+    if not version.quarantined:
+        return
+    if any(failed_id != facts.service_id for failed_id in version.failed_services):
+        yield Cause.FAILED_ELSEWHERE
+    yield Cause.QUARANTINED
