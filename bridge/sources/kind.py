@@ -247,6 +247,11 @@ class Kind(ABC, Generic[S, M]):
         """Return whether Vault has revoked a credential that otherwise just expires."""
         raise NotImplementedError
 
+    def revoked_issuer(self, vault: Vault, source: S, leased: Leased) -> str | None:
+        """Return the name of a revoked issuer of such a credential; None if none is known."""
+        del vault, source, leased
+        return None
+
     def revoke(self, vault: Vault, source: S, leased: Leased) -> None:
         """Revoke such a credential with one write. The caller has renewed the leader's lease."""
         raise NotImplementedError

@@ -52,7 +52,7 @@ class Generation:
         unknown: Why it could not be looked up.
         trouble: The error with which Vault refuses to renew its lease; empty if there is none.
         ready_at: The time from which its credential works; None once that has passed.
-        outdated, final, rejected: As in ``CredentialState``.
+        outdated, final, rejected, revoked_issuer: As in ``CredentialState``.
         dead: The evidence that its credential no longer works, although Vault may still have it.
     """
 
@@ -70,6 +70,7 @@ class Generation:
     outdated: str = ""
     final: str = ""
     rejected: str = ""
+    revoked_issuer: str = ""
     dead: str = ""
 
     @property
@@ -82,13 +83,18 @@ class Generation:
         """Whether it is retired, gone or foreign, so that no further service may get it."""
         return self.stage in (Stage.RETIRING, Stage.VANISHED, Stage.FOREIGN, Stage.ENDED)
 
+    @property
+    def is_barred(self) -> bool:
+        """Whether no further service may get it: it is over, or clients reject it."""
+        return self.over or bool(self.rejected)
+
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
     """Return a version as a generation, with its stage."""
     generation = _by_vault(version, context)
     if generation.over:
         return generation
-    # The database's word counts whatever Vault answers: Vault does not notice a lost user.
+    # Vault goes on calling a credential valid whose user is lost, or whose issuer is revoked.
     if evidence := _why_dead(generation, context):
         return replace(generation, stage=Stage.VANISHED, dead=evidence)
     return generation
@@ -99,6 +105,8 @@ def _why_dead(generation: Generation, context: Context) -> str | None:
     version = generation.mirror
     if version.leased and version.leased.dead:
         return version.leased.dead
+    if generation.revoked_issuer:
+        return f"its issuer {generation.revoked_issuer} is revoked"
     renewal = context.memory.backoffs.get(action_key(renew_lease(version)))
     if renewal and renewal.reason == Reason.LEASE_VANISHED:
         return renewal.message
@@ -211,6 +219,7 @@ def _without_lease(version: SecretVersion, leased: Leased, context: Context) -> 
         outdated=state.outdated,
         final=state.final,
         rejected=state.rejected,
+        revoked_issuer=state.revoked_issuer,
     )
     if leased.retiring:
         return replace(generation, stage=Stage.RETIRING)
@@ -237,6 +246,8 @@ def _state_of(version: SecretVersion, context: Context) -> CredentialState:
     observed = _observed(version, context.vault.generations.get(version.id))
     if observed.lease_gone or (state.life and state.life.ends <= now):
         return CredentialState(None, state.hard_end, over=True)
+    if observed.lease and observed.lease.revoked_issuer:
+        state = replace(state, revoked_issuer=observed.lease.revoked_issuer)
     if state.hard_end is not None and state.hard_end <= now:
         state = replace(state, rejected=f"its chain expired at {timestamp(state.hard_end)}")
     return replace(state, unknown=state.unknown or observed.unknown)

@@ -32,7 +32,7 @@ def with_generations(target: Target, generations: Sequence[Generation]) -> Targe
 
 def with_former_generations(target: Target, former: Sequence[Generation]) -> Target:
     """Return the target, so that no service rolls back to a lost credential of a former role."""
-    ended = {g.mirror.id for g in former if g.over}
+    ended = {g.mirror.id for g in former if g.is_barred}
     doubtful = {g.mirror.id: _unproven_hold(g) for g in former if g.stage == Stage.DOUBTFUL}
     return replace(target, ended=target.ended | ended, unproven={**target.unproven, **doubtful})
 
@@ -42,7 +42,7 @@ def _with_stages(target: Target, generations: Sequence[Generation]) -> Target:
     ended = {g.mirror.id for g in generations[1:] if g.stage == Stage.ENDED}
     return replace(
         target,
-        ended=frozenset(g.mirror.id for g in generations if g.over),
+        ended=frozenset(g.mirror.id for g in generations if g.is_barred),
         unproven={
             g.mirror.id: _unproven_hold(g)
             for g in generations

@@ -184,8 +184,8 @@ def _read_fate(raw: list[Any]) -> Fate:
 def _read_plain(raw: list[Any]) -> object:
     name, *values = raw
     value_type = _PLAIN_TYPES[name]
-    # Earlier releases send fewer fields for an issuer.
-    strict = value_type is not IssuerDocument
+    # Earlier releases send fewer fields for these.
+    strict = value_type not in (IssuerDocument, Life)
     arguments = dict(
         zip((attribute.name for attribute in fields(value_type)), values, strict=strict)
     )

@@ -171,6 +171,7 @@ class Life:
         foreign: For a token: whether it is not a custody token of this configuration. Such a token
             is never touched, and its leases expire with it.
         renewable: Whether Vault extends or shortens its lifetime on request.
+        revoked_issuer: For a certificate: the subject of a revoked issuer in its chain, if any.
     """
 
     started: float
@@ -182,6 +183,7 @@ class Life:
     failed: str = ""
     foreign: bool = False
     renewable: bool = True
+    revoked_issuer: str = ""
 
     def moved(self, by: float) -> Life:
         """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
@@ -221,6 +223,7 @@ class CredentialState:
         outdated: Why it must be replaced now although it is valid; otherwise empty.
         final: Why no successor would last longer; otherwise empty.
         rejected: Why clients reject it although it is not over; otherwise empty.
+        revoked_issuer: The subject of a revoked issuer in its chain; otherwise empty.
     """
 
     life: Life | None
@@ -230,6 +233,7 @@ class CredentialState:
     outdated: str = field(default="", kw_only=True)
     final: str = field(default="", kw_only=True)
     rejected: str = field(default="", kw_only=True)
+    revoked_issuer: str = field(default="", kw_only=True)
 
 
 _NOT_QUERIED = VAULT_AWAY | {Reason.LOOKING_AGAIN}

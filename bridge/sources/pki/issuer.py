@@ -1,10 +1,10 @@
-"""Reads the issuer that signs a source's certificates, and determines whether it is usable."""
+"""Reads the issuers of a source's certificates, and determines whether they are usable."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
@@ -17,14 +17,25 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
+class _Seen(NamedTuple):
+    """An issuer as it was last read: its id in Vault, and the path from it up to a root."""
+
+    reference: str
+    path: tuple[chain.Certificate, ...]
+
+
+_SEEN: dict[tuple[str, str, str], _Seen] = {}
+"""The issuers that this process has read, by namespace, mount and fingerprint.
+
+It saves a search of the mount, and keeps the chain of an issuer that is deleted from it.
+"""
+
+
 def look(vault: Vault, source: PkiRole, reference: str, *, patient: bool) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
     entry = _read_entry(vault, source, reference, patient=patient)
-    signer = chain.read(entry["certificate"])
-    path = chain.longest_lived_path(
-        signer, [chain.read(pem) for pem in entry.get("ca_chain") or ()]
-    )
-    first_to_expire = min(path, key=chain.ends)
+    path = _note_path(entry, source, reference)
+    signer, first_to_expire = path[0], min(path, key=chain.ends)
     revoked = (
         signer if entry.get("revoked") else _revoked_issuer(vault, source, path, patient=patient)
     )
@@ -36,6 +47,52 @@ def look(vault: Vault, source: PkiRole, reference: str, *, patient: bool) -> Iss
         unfit=_unfit_reason(entry, source, path),
         truncates=first_to_expire == signer and entry.get("leaf_not_after_behavior") == "truncate",
     )
+
+
+def revoked_in_chain(vault: Vault, source: PkiRole, fingerprint: str) -> str | None:
+    """Return the subject of a revoked certificate in an issuer's chain; None if none is known.
+
+    Raises ``VaultUnreachable`` and ``LoginRefused``.
+
+    Args:
+        fingerprint: Names the issuer, which need not be the role's any more.
+    """
+    key = source.namespace, source.mount, fingerprint
+    if key not in _SEEN:
+        _read_all_issuers(vault, source)
+    seen = _SEEN.get(key)
+    if seen is None:
+        return None
+    with suppress(VaultRefused):
+        document = look(vault, source, seen.reference, patient=True)
+        if document.issuer == fingerprint:
+            return document.revoked or None
+    # It was deleted, or imported again under another id. Its parent still knows of a revocation.
+    revoked = _revoked_issuer(vault, source, seen.path, patient=True)
+    return chain.name(revoked) if revoked else None
+
+
+def _read_all_issuers(vault: Vault, source: PkiRole) -> None:
+    """Fill ``_SEEN`` with the issuers of a mount, whose list needs no policy rule."""
+    references: Sequence[str] = ()
+    with suppress(VaultRefused):  # the mount is gone, or has no issuer
+        references = vault.list_keys(source, f"{source.mount}/issuers")
+    for reference in references:
+        with suppress(VaultRefused):
+            _note_path(_read_entry(vault, source, reference, patient=True), source, reference)
+
+
+def _note_path(
+    entry: Mapping[str, Any], source: PkiRole, reference: str
+) -> tuple[chain.Certificate, ...]:
+    """Return the path from an issuer up to a root, and keep it in ``_SEEN``."""
+    signer = chain.read(entry["certificate"])
+    path = chain.longest_lived_path(
+        signer, [chain.read(pem) for pem in entry.get("ca_chain") or ()]
+    )
+    key = source.namespace, source.mount, chain.fingerprint(signer)
+    _SEEN[key] = _Seen(entry.get("issuer_id") or reference, path)
+    return path
 
 
 def _read_entry(

@@ -141,6 +141,12 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Look up the certificate by its serial number."""
         return requests.is_revoked(vault, source, leased.serial)
 
+    def revoked_issuer(self, vault: Vault, source: PkiRole, leased: Leased) -> str | None:
+        """Look up the issuer that signed the certificate, which the role may have left since."""
+        from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
+
+        return issuer.revoked_in_chain(vault, source, leased.issuer)
+
     def revoke(self, vault: Vault, source: PkiRole, leased: Leased) -> None:
         """Revoke the certificate by its serial number."""
         try:

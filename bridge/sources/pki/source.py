@@ -203,7 +203,7 @@ class PkiRole(Source):
             return replace(state, outdated=outdated)
         if document.revoked:
             problem = f"its issuer {document.revoked} is revoked: {self.another_issuer}"
-            return replace(state, rejected=problem, final=problem)
+            return replace(state, rejected=problem, final=problem, revoked_issuer=document.revoked)
         if document.expires <= min(expires, chain_expires):  # no successor would last longer
             expiry = f"{timestamp(document.expires)} ({document.name})"
             final = f"its issuer expires at {expiry}: {self.another_issuer}"

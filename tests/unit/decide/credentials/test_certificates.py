@@ -11,6 +11,8 @@ from bridge.decide.cycle import decide
 from bridge.decide.inferred import infer_vault
 from bridge.decide.remember import remember
 from bridge.decide.versions.cautions import cautions
+from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
     Annotate,
     MintGeneration,
@@ -25,6 +27,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, certificate_labels
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import Do, OperatorRequest, Request
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
@@ -36,6 +39,7 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import (
     CHAIN_EXPIRES,
+    DEAD,
     EXPIRES,
     GOOD,
     LAYOUT,
@@ -54,6 +58,7 @@ from tests.support.builders import (
     desired_of,
     leased,
     leased_world,
+    life,
     plan_of,
     seen,
     service_of,
@@ -298,3 +303,43 @@ def test_a_rollback_to_a_certificate_of_a_former_issuer_is_warned_of(issuer):
     request = OperatorRequest(do=Do.ROLLBACK, at=timestamp(NOW), to=1)
     text = " ".join(cautions("db", request, swarm.mirrors_of("default", "db"), swarm))
     assert ("former issuer" in text) == (issuer == "second")
+
+
+SECOND = replace(ISSUER, issuer="second")
+_OF_REVOKED = replace(life(), revoked_issuer="CN=first")
+OF_REVOKED_ISSUER = seen(_OF_REVOKED, _OF_REVOKED)
+
+
+@pytest.mark.parametrize("revoked", [False, True])
+def test_certificate_of_a_revoked_former_issuer_is_replaced_behind_a_closed_window(revoked):
+    views = {"db_v1": OF_REVOKED_ISSUER} if revoked else {}
+    world = _world(certificate(1, 1), issuer=SECOND, views=views)
+    closed = Rollout(windows=(Window.read("22:00-04:00"),))
+    plan = plan_of(desired_of(secrets=[leased("api", role=REVOKES)], rollout=closed), world)
+    assert _issue_reasons(plan) == [Reason.LEASE_VANISHED] * revoked
+    assert any(DEAD in note.put for note in actions_of(plan, Annotate)) == revoked
+    assert read_view(write_view(world.vault)).generations == world.vault.generations
+
+
+def test_certificate_of_the_revoked_present_issuer_is_marked_as_lost():
+    plan = _plan(_world(certificate(1, 1), issuer=replace(ISSUER, revoked="CN=first")))
+    (note,) = actions_of(plan, Annotate)
+    assert "CN=first" in note.put[DEAD]
+
+
+@pytest.mark.parametrize(
+    ("labels", "views", "rolled_back"),
+    [
+        ({}, {}, True),
+        ({}, {"db_v1": OF_REVOKED_ISSUER}, False),
+        ({DEAD: "its issuer CN=first is revoked"}, {}, False),
+        ({CHAIN_EXPIRES: timestamp(NOW - 1)}, {}, False),
+    ],
+    ids=["valid", "revoked", "marked", "chain expired"],
+)
+def test_failed_successor_is_not_rolled_back_to_what_clients_refuse(labels, views, rolled_back):
+    failure = {"vault-bridge.aside.id-api": Quarantine(By.FAILURE, timestamp(NOW), "x").write()}
+    own = certificate_labels("web", "02", NOW + 29 * HOUR, "second")
+    successor = certificate(2, 1, **own, **failure, **{GOOD: ""})
+    plan = _plan(_world(certificate(1, 2, **labels), successor, issuer=SECOND, views=views))
+    assert bool(actions_of(plan, RollService)) == rolled_back
