@@ -47,7 +47,7 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
             retry = replace(mark, at=at, seen="", back=False, again=True)
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
-            why = "it failed together with another version, and has its turn alone"
+            why = "its failure may have had another cause, so it has its turn alone"
             put[aside_label(service.id)] = Quarantine(By.SUSPECT, at, why, tried=True).write()
         written = version.open_record(service.id)
         if binding.alone or not written or replace(written, at=at) != record:

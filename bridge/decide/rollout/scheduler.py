@@ -154,7 +154,7 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
         why = next(binding.back for binding in ready if binding.back)
         return Reason.GOING_BACK, f"its version {what}: {why}"
     if ready[0].alone:
-        return Reason.TRIED_ALONE, "it failed together with another version, and is tried alone"
+        return Reason.TRIED_ALONE, "its failure may have had another cause, so it is tried alone"
     return _forward_reason(rollout)
 
 

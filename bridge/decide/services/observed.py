@@ -15,7 +15,7 @@ from bridge.decide.services.progress import (
     watched,
 )
 from bridge.decide.services.trials import trial_of
-from bridge.decide.services.workers import REGULAR_SHARE, Runs, runs_of
+from bridge.decide.services.workers import Runs, runs_of, shortest_regular_run
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
@@ -110,7 +110,8 @@ def _bake_left(service: Service, candidates: Iterable[str], runs: Runs, context:
     """Return the bake time, less the time already run in rollouts that a deploy cut short."""
     bake = context.rollout.bake
     if runs.usual <= context.rollout.timeout:
-        bake = max(bake, runs.usual * REGULAR_SHARE)  # long enough to see a worker exit too soon
+        # Long enough to see a worker exit too soon.
+        bake = max(bake, shortest_regular_run(runs.usual))
     if not context.memory.trials:
         return bake
     versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)

@@ -15,14 +15,17 @@ from bridge.decide.context import Context
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot
+from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 SHORTEST_RUN = 5.0
 """Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
 
-REGULAR_SHARE = 0.2
+REGULAR_SHARE = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
+
+_SHARE_AT_START = 0.4
+"""That share for a task which exits within ``SHORTEST_RUN``, as one does that cannot log in."""
 
 LONGEST_RESTART = 10.0
 """Seconds on top of the restart delay within which a worker's next task must run."""
@@ -30,7 +33,7 @@ LONGEST_RESTART = 10.0
 TIMER_DELAY = 10.0
 """The shortest restart delay, in seconds, that makes a service look like a timer."""
 
-_UNFINISHED_RUN = 3 * SHORTEST_RUN
+_UNFINISHED_RUN = 2 * SHORTEST_RUN
 """The most seconds that count of a run which has not finished; later ones may be much shorter."""
 
 
@@ -113,8 +116,15 @@ def _is_timer(service: Service) -> bool:
     return service.restart_delay >= TIMER_DELAY and not service.serves
 
 
+def shortest_regular_run(usual: float) -> float:
+    """Return the seconds below which a run is far shorter than the usual one; 0 if none is."""
+    if usual <= SHORTEST_RUN:
+        return 0.0
+    return max(usual * REGULAR_SHARE, min(usual * _SHARE_AT_START, SHORTEST_RUN))
+
+
 def _is_long_enough(run: Run, usual: float) -> bool:
-    return usual <= SHORTEST_RUN or run.seconds >= usual * REGULAR_SHARE
+    return max(run.seconds, 0.0) >= shortest_regular_run(usual)
 
 
 def _regular_exits(slot: Slot, runs: Iterable[Run], usual: float) -> list[str]:
@@ -199,15 +209,21 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     history = context.swarm.history_of(service)
     runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
     usual = _shortest(runs) if runs else recorded
-    running = (t for t in history.tasks if t.running and service.secret_ids <= t.secret_ids)
-    up_for = max((context.now - task.seen for task in running), default=0.0)
+    up_for = _longest_uptime(history, context.now)
     if service.declared == ServiceKind.WORKER:
-        return usual or float(round(min(max(up_for, 0.0), _UNFINISHED_RUN)))
+        return usual or float(round(min(up_for, _UNFINISHED_RUN)))
     if service.serves and usual < SHORTEST_RUN:
         return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
     if _stays_up(service, runs, recorded, up_for):
         return 0.0
     return usual
+
+
+def _longest_uptime(history: TaskHistory, now: float) -> float:
+    """Return for how many seconds the oldest running task of the present spec has been up."""
+    secret_ids = history.service.secret_ids
+    running = (task for task in history.tasks if task.running and secret_ids <= task.secret_ids)
+    return max((0.0, *(now - task.seen for task in running)))
 
 
 def _shortest(runs: Sequence[Run]) -> float:

@@ -356,7 +356,8 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         return None
     spec, status = raw["Spec"], raw.get("UpdateStatus") or {}
     index = _index(raw)
-    previous = raw.get("PreviousSpec")
+    previous = raw.get("PreviousSpec") or {}
+    mode = spec.get("Mode") or {}
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
     restart = policy.get("Condition")
     config, labels = spec.get("UpdateConfig") or {}, _labels(spec.get("Labels"))
@@ -385,12 +386,17 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         asks=asks_of(labels),
         may_complete=restart == "on-failure" and not _is_server(spec),
         restart_delay=policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO) / _NANO,
-        always_restarts=_kind(spec) != Kind.JOB and restart not in ("none", "on-failure"),
+        always_restarts=_always_restarts(spec, restart),
         serves=_is_server(spec),
-        replicated_job="ReplicatedJob" in (spec.get("Mode") or {}),
+        replicated_job="ReplicatedJob" in mode,
         created=_seconds(raw.get("CreatedAt")),
-        scaled=(previous or {}).get("Mode", spec.get("Mode")) != spec.get("Mode"),
+        scaled=previous.get("Mode", mode) != mode,
     )
+
+
+def _always_restarts(spec: Json, condition: str | None) -> bool:
+    """Return whether exit code 0 restarts a task. For a job, Swarm takes ``any`` as on-failure."""
+    return _kind(spec) != Kind.JOB and condition not in ("none", "on-failure")
 
 
 def _is_server(spec: Json) -> bool:

@@ -1,0 +1,125 @@
+"""Exit code 0 is weak evidence: timers, workers with varying runs, and a configured ``kind``."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.context import Context
+from bridge.decide.services.workers import usual_run
+from bridge.model.configuration.desired import ServiceKind
+from bridge.model.cycle.actions import WakeUpdater
+from bridge.model.cycle.memory import Memory
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.service import UpdateState
+from tests.support.builders import NOW, actions_of, plan_of, task_of
+from tests.unit.decide.services.test_workers import (
+    API,
+    BAKED,
+    DESIRED,
+    OPEN,
+    condition,
+    slot,
+    world,
+)
+
+TIMER = replace(API, restart_delay=3600.0, always_restarts=True)
+WORKER = replace(API, declared=ServiceKind.WORKER)
+SERVER = replace(API, declared=ServiceKind.SERVER)
+
+
+def rolling(tasks, run, service=API):
+    """Return the world of an open rollout, whose former version's shortest run was ``run``."""
+    result = world(tasks, OPEN, service)
+    former, new = result.swarm.secrets
+    label = {f"vault-bridge.roll.{API.id}": replace(OPEN, run=run).write()}
+    secrets = (former, replace(new, labels={**new.labels, **label}))
+    return replace(result, swarm=replace(result.swarm, secrets=secrets))
+
+
+def ran_once(seconds=2.0, ago=100.0):
+    """Return the slot of a timer that waits for its second run."""
+    at = NOW - ago
+    done = {"state": "complete", "desired_state": "shutdown", "seen": at, "written": at}
+    return [
+        task_of(API, "db_v2", number=1, slot=1, created=at - seconds, **done),
+        task_of(API, "db_v2", number=2, slot=1, created=at, state="ready", desired_state="ready"),
+    ]
+
+
+def measured(service, tasks, record=None):
+    context = Context(DESIRED, world(tasks, record, service), Memory(), NOW)
+    return usual_run(context.swarm.services[0], context, measure=True)
+
+
+@pytest.mark.parametrize(
+    ("usual", "runs", "fails"),
+    [(40, (8, 8), False), (40, (3, 3), True), (2, (0.1, 0.1), False), (600, (60, 60), True)],
+)
+def test_only_far_shorter_runs_fail_a_rollout(usual, runs, fails):
+    result = condition(rolling(slot(*runs), usual))
+    assert (result.reason == Reason.ROLL_FAILED) == fails
+    assert ("`kind: worker`" in result.message) or not fails
+
+
+def test_a_timer_that_has_run_once_is_healthy_during_its_delay():
+    assert measured(TIMER, ran_once()) == 2.0
+    assert condition(world(ran_once(), None, TIMER)).state == State.SYNCED
+    assert condition(world(ran_once(ago=3700), None, TIMER)).state == State.DEGRADED
+
+
+def test_a_timer_bakes_on_one_run_that_nobody_saw():
+    assert condition(rolling(ran_once(), 2.0, TIMER)).reason == Reason.BAKING
+
+
+def test_a_server_with_a_long_restart_delay_is_no_timer():
+    server = replace(TIMER, serves=True)
+    assert measured(server, ran_once()) == 0.0
+    result = condition(world(ran_once(), None, server))
+    assert result.state == State.DEGRADED
+    assert "`kind: worker`" in result.message
+
+
+def test_a_worker_that_was_never_rolled_is_known_by_two_runs():
+    assert condition(world(slot(25, 25), None)).state == State.SYNCED
+    assert condition(world(slot(1, 1), None)).state == State.DEGRADED
+
+
+def test_a_long_run_does_not_make_a_worker_a_server():
+    assert measured(API, slot(8, 8, 8, last="running", ago=60)) == 8.0
+    assert measured(API, slot(8, 8, 8, last="running", ago=6000)) == 0.0
+
+
+def test_kind_worker_needs_no_run_on_the_former_version():
+    assert condition(rolling(slot(8), 0.0)).reason == Reason.ROLLING
+    assert condition(rolling(slot(8), 0.0, WORKER)).reason == Reason.BAKING
+
+
+def test_kind_worker_still_fails_if_it_exits_at_once_after_a_long_run():
+    usual = measured(WORKER, slot(last="running", ago=6000))
+    assert condition(rolling(slot(1, 1), usual, WORKER)).reason == Reason.ROLL_FAILED
+    assert condition(rolling(slot(8, 8), usual, WORKER)).reason == Reason.BAKING
+
+
+def test_kind_server_makes_no_exit_regular():
+    assert measured(SERVER, slot(25, 25), BAKED) == 0.0
+    assert condition(world(slot(25), BAKED, SERVER)).state == State.DEGRADED
+
+
+def test_a_timer_rests_before_swarm_has_created_its_next_task():
+    exited = replace(ran_once(ago=0.1)[0], desired_state="running")
+    assert condition(world([exited], None, TIMER)).state == State.SYNCED
+
+
+@pytest.mark.parametrize(("previous", "is_resumed"), [("id-db_v1", True), ("id-db_v2", False)])
+def test_a_deploy_that_a_timers_exit_has_paused_is_resumed_if_it_holds_a_former_version(
+    previous, is_resumed
+):
+    exited, waiting = ran_once()
+    message = "update paused due to failure or early termination of task t1"
+    paused = replace(
+        TIMER, update=UpdateState.PAUSED, update_message=message, previous=frozenset({previous})
+    )
+    plan = plan_of(DESIRED, world([replace(exited, id="t1"), waiting], None, paused))
+    assert bool(actions_of(plan, WakeUpdater)) == is_resumed
