@@ -1,0 +1,41 @@
+"""Scripts of random examples that once failed. A changed step changes the seeds, but not these."""
+
+import pytest
+
+from tests.model.test_deploys import Deploys
+from tests.model.test_files import Files
+from tests.model.test_model import Model
+
+WAVES = (("[ac]",), ("b",))
+
+
+@pytest.mark.parametrize("model_class", [Deploys, Model])
+def test_a_deletion_that_was_read_once_outlasts_an_outage_of_vault(model_class):
+    """I15: Vault goes away before the bridge has confirmed that the path is gone."""
+    model = model_class()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1, "waves": WAVES}
+    model.begin(("rollback", "rollback", "continue"), (1, 0, 1), **settings)
+    model.another_bridge_acts()
+    model.gone("key", again=False)
+    model.time_passes(1)
+    model.away(times=2)
+    model.restarted()
+    model.away(times=3)
+    model.teardown()
+
+
+def test_a_task_on_a_node_that_is_down_does_not_count_during_another_rollout():
+    """I16: the orchestrator has yet to replace the task, and ``b`` is being updated for ``db``."""
+    model = Files()
+    settings = {"in_flight": 3, "everybody": True, "lags": True, "keep": 2, "waves": WAVES}
+    model.begin(
+        actions=("pause", "continue", "continue"),
+        replicas=(3, 3, 2),
+        skips=True,
+        apart=True,
+        **settings,
+    )
+    model.an_image_goes_missing("a")
+    model.a_node_dies("n2")
+    model.wait_writes_the_trigger("key")
+    model.teardown()
