@@ -79,7 +79,7 @@ def test_record(lab, leased_database, tmp_path_factory):
         (folder / "bridge.yaml").write_text(
             _with_example_places(lab, release.planned_configuration)
         )
-        status = _status_in_vault(lab, database, release)
+        status = _status_in_vault(lab, database, release, lists=commit not in WITHOUT_ALIASES)
         (folder / "vault.json").write_text(json.dumps(status, indent=1) + "\n")
         keys |= document_keys(status["documents"])
     if commit not in WITHOUT_ALIASES:
@@ -107,8 +107,8 @@ def _with_example_places(lab, configuration):
     )
 
 
-def _status_in_vault(lab, database, release):
-    """Return the documents of a running bridge, and what the release's ``wait`` made of them."""
+def _status_in_vault(lab, database, release, *, lists):
+    """Return the documents of a running bridge, and what ``wait`` and ``list`` made of them."""
     paths = ("login", "pw", "key", "refused", "apps/mail", ASKS)
     questions = [(f"{lab.mount}/{path}",) for path in paths]
     questions.append((f"{database.mount}/creds/app", "--version", "1"))
@@ -123,13 +123,16 @@ def _status_in_vault(lab, database, release):
     bridge = release.start()
     ask_all()  # lets the rollouts end that the story has left open
     documents = status_documents(lab)
-    answers = ask_all()
+    printed = {"answers": ask_all()}
+    if lists:
+        words = ("list", "--status", f"{lab.mount}/bridge-status", "--json")
+        printed["listed"] = json.loads(release.run(*words, **vault_environ(lab)))
     documents_afterwards = status_documents(lab)
     del documents_afterwards["bridge"]  # the heartbeat names the last trigger
     assert documents_afterwards.items() <= documents.items(), "the answers are of other documents"
     assert bridge.stop() == 0
     stopped = status_documents(lab)["bridge"]
-    return {"documents": documents, "stopped_heartbeat": stopped, "answers": answers}
+    return {"documents": documents, "stopped_heartbeat": stopped, **printed}
 
 
 def _wait(lab, release, path, *flags):

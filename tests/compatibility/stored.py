@@ -26,6 +26,11 @@ def values_of(view):
     """Return the values read from each object, without the names that the code has for them."""
     parts = {m.docker_name: m for m in view.mirrors}
     parts |= {name: getattr(view, name, None) for name in ("verdicts", "wishes", "pauses", "audit")}
+    # Releases without aliases and requests in Vault get no entries for them.
+    parts |= {f"alias {alias.name}": alias for alias in getattr(view, "alias_by_id", {}).values()}
+    requests = getattr(view, "vault_requests", None)
+    if requests and requests.path:
+        parts["vault_requests"] = requests
     return {name: sorted(_leaves(part)) for name, part in parts.items()}
 
 
@@ -37,6 +42,19 @@ def _leaves(value):
     if isinstance(value, list | tuple | frozenset):
         return [leaf for part in value for leaf in _leaves(part)]
     return [str(value)] if value else []
+
+
+def leaves(value, path=()):
+    """Yield each plain value with the keys and positions that lead to it."""
+    if isinstance(value, dict):
+        for key, part in value.items():
+            yield from leaves(part, (*path, key))
+    elif isinstance(value, list | tuple):
+        yield path, f"{len(value)} items"
+        for position, part in enumerate(value):
+            yield from leaves(part, (*path, position))
+    else:
+        yield path, value
 
 
 if __name__ == "__main__":

@@ -24,6 +24,7 @@ def json_keys(lab, database, run, *, release=None):
     found = set()
     first_release = release == "bc1d07f"
     has_layout_2 = release not in WITHOUT_LAYOUT_2
+    has_aliases = release not in WITHOUT_ALIASES
 
     def show(*words, **environ):
         if not first_release or words in (("status",), ("plan",)):
@@ -38,6 +39,8 @@ def json_keys(lab, database, run, *, release=None):
     if has_layout_2:
         _configure_layout_2(lab, database)
         _configure_status(lab)
+    if has_aliases:
+        _configure_aliases_and_requests(lab)
     _grant(lab)
     if first_release:
         lab.settings(vault={k: v for k, v in lab.vault_settings().items() if k != "policy"})
@@ -48,6 +51,8 @@ def json_keys(lab, database, run, *, release=None):
     lab.service("web", replicas=1)
     show("plan")
     run("sync")
+    if has_aliases:
+        _use_aliases_and_requests(lab)
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.secret("refused", {})
     lab.rotate("refused", field="another")
@@ -58,6 +63,9 @@ def json_keys(lab, database, run, *, release=None):
     if has_layout_2:
         found.update(document_keys(status_documents(lab)))
         _show_layout_2(lab, show)
+    if has_aliases:
+        show("status", lab.name("named"))
+        show("list", "--status", f"{lab.mount}/bridge-status", **vault_environ(lab))
     lab.rotate("key")
     run("plan", "--out", str(lab.folder / "plan.json"))
     show("plan")
@@ -120,6 +128,23 @@ def _configure_status(lab):
     lab.rotate("apps/mail")
 
 
+def _configure_aliases_and_requests(lab):
+    """Add a secret whose two files have aliases, and turn the requests in Vault on."""
+    files = {"user": {"field": "user"}, "password": {"field": "password"}}
+    lab.secret("named", {"shelf": {"file": "password", "target": "pw"}}, files=files, alias=True)
+    lab.rotate("named", user="shelf")
+    lab.settings(vault={**lab.vault_settings(), "requests": {"mount": lab.mount}})
+
+
+def _use_aliases_and_requests(lab):
+    """Deploy a service on an alias and rotate that; write a sound and a mistyped request."""
+    lab.service("shelf", replicas=1, secrets=[(lab.name("named_password"), "pw")])
+    lab.rotate("named", user="shelf")
+    path = f"bridge-requests/{lab.name('bridge')}"
+    lab.vault.write(lab.mount, path, command="pause", secret=lab.name("refused"), reason="a test")
+    lab.vault.write(lab.mount, path, command="paws")
+
+
 def _show_layout_2(lab, show):
     show("wait", f"{lab.mount}/pw", "--timeout", "0", **vault_environ(lab))
     for name in ("login", "tls", "token"):
@@ -142,17 +167,26 @@ def status_documents(lab):
     """Return the data of each status document in Vault, by its path below the instance."""
     folder = f"bridge-status/{lab.name('bridge')}"
     listed = lab.vault.call("LIST", f"{lab.mount}/metadata/{folder}/secrets")
-    documents = {}
-    for path in ("bridge", "index", *(f"secrets/{name}" for name in listed["data"]["keys"])):
-        documents[path] = lab.vault.get(f"{lab.mount}/data/{folder}/{path}")["data"]
-    return documents
+    paths = ["bridge", "index", *(f"secrets/{name}" for name in listed["data"]["keys"])]
+    top = lab.vault.call("LIST", f"{lab.mount}/metadata/{folder}")["data"]["keys"]
+    if "requests" in top:
+        paths.append("requests")
+    if "list/" in top:
+        pages = lab.vault.call("LIST", f"{lab.mount}/metadata/{folder}/list")["data"]["keys"]
+        paths += [f"list/{page}" for page in pages]
+    return {path: lab.vault.get(f"{lab.mount}/data/{folder}/{path}")["data"] for path in paths}
+
+
+def unpacked(data):
+    """Return a status document's fields, which a large one has in a single string."""
+    return json.loads(data["packed"]) if "packed" in data else data
 
 
 def document_keys(documents):
     """Return the fields of status documents, as ``vault:secrets.seen.version``."""
     keys = set()
     for path, data in documents.items():
-        keys.update(_keys(data, f"vault:{path.partition('/')[0]}"))
+        keys.update(_keys(unpacked(data), f"vault:{path.partition('/')[0]}"))
     # The keys of these two mappings are paths and names of secrets.
     by_name = ("vault:index.paths.", "vault:index.unresolved.")
     return {key for key in keys if not key.startswith(by_name)}

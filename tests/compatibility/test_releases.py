@@ -13,7 +13,7 @@ import pytest
 from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
 from tests.compatibility.importable import is_importable
-from tests.compatibility.stored import values_of, view_of
+from tests.compatibility.stored import leaves, values_of, view_of
 from tests.compatibility.story import json_keys
 from tests.compatibility.surface import surface
 
@@ -42,7 +42,7 @@ def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_databas
     assert sorted(released("json-keys.txt") - keys) == []
 
 
-@pytest.mark.parametrize("release", ["bc1d07f", "522fd98", "bbce4c0"])
+@pytest.mark.parametrize("release", ["bc1d07f", "522fd98", "bbce4c0", "70793cf3"])
 def test_labels_and_state_config_open_whole(release):
     view = view_of(RELEASES / release)
     assert view.unread == ()
@@ -58,8 +58,9 @@ def test_labels_and_state_config_open_whole(release):
     assert "retry" in now["wishes"]
 
 
-def test_labels_of_layout_2_keep_their_meaning():
-    view = view_of(RELEASES / "bbce4c0")
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3"])
+def test_labels_of_layout_2_keep_their_meaning(release):
+    view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-login")
     assert {file: stored.name for file, stored in second.files.items()} == {
         "user": "shop-login_user_v2",
@@ -79,7 +80,34 @@ def test_labels_of_layout_2_keep_their_meaning():
     assert credential.lease_role == credential.identity.source
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0"])
+def test_aliases_of_layout_3_keep_their_meaning():
+    view = view_of(RELEASES / "70793cf3")
+    second, first = view.mirrors_of("shop-bridge", "shop-named")
+    aliases = view.aliases_of("shop-bridge", "shop-named")
+    assert {(alias.name, alias.file, alias.version_id) for alias in aliases} == {
+        ("shop-named_user", "user", second.id),
+        ("shop-named_password", "password", second.id),
+    }
+    # Tasks that have the alias from before the switch count as using the first version.
+    assert list(first.former_aliases.values()) == ["password"]
+    assert second.good
+    assert first.unused
+
+
+def test_the_position_of_the_requests_in_vault_opens_whole():
+    """A position that is not understood counts as none, and later requests would be skipped."""
+    stored = json.loads((RELEASES / "70793cf3/swarm.json").read_text())
+    label = json.loads(stored["config"]["Spec"]["Labels"]["vault-bridge.vault-requests"])
+    log = view_of(RELEASES / "70793cf3").vault_requests
+    assert [(answer.version, answer.result) for answer in log.answers] == [
+        (1, "done"),
+        (2, "refused"),
+    ]
+    assert log.after == log.answers[-1].created
+    assert set(leaves(label)) - set(leaves(json.loads(log.write()))) == set()
+
+
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3"])
 def test_the_evidence_verifies_with_all_its_records(lab, release):
     file = RELEASES / release / "audit.jsonl"
     lab.settings(instance="shop-bridge")
@@ -87,7 +115,7 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
     assert shown["records"] == [json.loads(line) for line in file.read_text().splitlines()]
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0"])
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3"])
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
@@ -100,7 +128,8 @@ def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
     )
 
 
-def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased():
-    folder = RELEASES / "bbce4c0"
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3"])
+def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased(release):
+    folder = RELEASES / release
     plan = json.loads((folder / "plan.json").read_text())
     assert load(str(folder / "bridge.yaml"), {}).desired.digest == plan["configuration"]

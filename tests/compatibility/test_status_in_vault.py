@@ -1,4 +1,4 @@
-"""Today's ``wait`` understands the status that a released bridge keeps in Vault.
+"""Today's ``wait`` and ``list`` understand the status that a released bridge keeps in Vault.
 
 Readers and bridges are upgraded separately. That today's bridge still writes every released field
 is checked with the JSON keys, in ``test_releases.py``.
@@ -14,33 +14,28 @@ from bridge.cli.wait.follow import exit_code
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
+    PAGES,
     SECRETS,
     Heartbeat,
     Index,
+    Page,
     SecretStatus,
     Version,
     parse,
 )
+from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import Goal, Instance, judge
+from tests.compatibility.stored import leaves
+from tests.compatibility.story import unpacked, vault_environ
 
-RECORDED = json.loads((Path(__file__).parent / "releases/bbce4c0/vault.json").read_text())
-DOCUMENTS = RECORDED["documents"]
-
-
-def leaves(value, path=()):
-    """Yield each plain value with the keys and positions that lead to it."""
-    if isinstance(value, dict):
-        for key, part in value.items():
-            yield from leaves(part, (*path, key))
-    elif isinstance(value, list | tuple):
-        yield path, f"{len(value)} items"
-        for position, part in enumerate(value):
-            yield from leaves(part, (*path, position))
-    else:
-        yield path, value
+RECORDS = {
+    file.parent.name: json.loads(file.read_text())
+    for file in sorted(Path(__file__).parent.glob("releases/*/vault.json"))
+}
+ANSWERS = [(release, answer) for release, each in RECORDS.items() for answer in each["answers"]]
 
 
-def verdicts_on(answer, heartbeat):
+def verdicts_on(answer, documents, heartbeat):
     """Ask the question of a recorded answer again, of the recorded documents."""
     printed = answer["printed"]
     if answer["created"] is None:  # a role, whose generations Vault does not date
@@ -48,7 +43,7 @@ def verdicts_on(answer, heartbeat):
         current = None
     else:
         wanted = current = Version(printed["version"], answer["created"])
-    index = parse(Index, DOCUMENTS[INDEX])
+    index = parse(Index, documents[INDEX])
     names = index.paths[printed["path"]]
     instance = Instance(
         folder="secret/bridge-status/shop-bridge",
@@ -56,28 +51,40 @@ def verdicts_on(answer, heartbeat):
         age=1.0,
         answered=True,
         index=index,
-        secrets={name: parse(SecretStatus, DOCUMENTS[SECRETS + name]) for name in names},
+        secrets={name: parse(SecretStatus, documents[SECRETS + name]) for name in names},
     )
     goal = Goal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
     return judge(goal, instance)
 
 
-def question(answer):
+def question(case):
+    release, answer = case
     printed = answer["printed"]
-    return f"{printed['path'].partition('/')[2]} until {printed['until']}"
+    return f"{release} {printed['path'].partition('/')[2]} until {printed['until']}"
 
 
-@pytest.mark.parametrize("path", DOCUMENTS)
-def test_a_document_parses_whole(path):
-    kind = {HEARTBEAT: Heartbeat, INDEX: Index}.get(path, SecretStatus)
-    document = parse(kind, DOCUMENTS[path])
+def kind_of(path):
+    if path.startswith(PAGES):
+        return Page
+    return {HEARTBEAT: Heartbeat, INDEX: Index, REQUESTS: RequestsStatus}.get(path, SecretStatus)
+
+
+@pytest.mark.parametrize(
+    ("release", "path"),
+    [(release, path) for release, recorded in RECORDS.items() for path in recorded["documents"]],
+)
+def test_a_document_parses_whole(release, path):
+    data = RECORDS[release]["documents"][path]
+    document = parse(kind_of(path), data)
     assert document is not None
-    assert set(leaves(DOCUMENTS[path])) - set(leaves(asdict(document))) == set()
+    assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
 
 
-@pytest.mark.parametrize("answer", RECORDED["answers"], ids=question)
-def test_the_verdict_is_that_of_the_release(answer):
-    verdicts = verdicts_on(answer, DOCUMENTS[HEARTBEAT])
+@pytest.mark.parametrize("case", ANSWERS, ids=question)
+def test_the_verdict_is_that_of_the_release(case):
+    release, answer = case
+    documents = RECORDS[release]["documents"]
+    verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
     results = {name: verdict.result for name, verdict in verdicts.items()}
     printed = answer["printed"]
     assert results == {each["secret"]: each["result"] for each in printed["results"]}
@@ -85,6 +92,21 @@ def test_the_verdict_is_that_of_the_release(answer):
 
 
 def test_a_stopped_release_confirms_nothing():
-    for answer in RECORDED["answers"]:
-        verdicts = verdicts_on(answer, RECORDED["stopped_heartbeat"])
+    for release, answer in ANSWERS:
+        recorded = RECORDS[release]
+        verdicts = verdicts_on(answer, recorded["documents"], recorded["stopped_heartbeat"])
         assert [verdict.result for verdict in verdicts.values()] == ["away"]
+
+
+def test_list_prints_from_the_pages_what_the_release_printed(lab):
+    """The secrets' own documents are left out, so that only the pages can supply the rows."""
+    recorded = RECORDS["70793cf3"]
+    for path, data in recorded["documents"].items():
+        if not path.startswith(SECRETS):
+            place = f"{lab.mount}/data/bridge-status/shop-bridge/{path}"
+            lab.vault.call("POST", place, {"data": data})
+    words = ("list", "--status", f"{lab.mount}/bridge-status", "--json")
+    then = recorded["listed"]
+    now = json.loads(lab.cli(*words, code=then["exit_code"], **vault_environ(lab)))
+    missing = set(leaves(then)) - set(leaves(now))
+    assert {path for path, _ in missing} <= {("instances", 0, "reported")}
