@@ -81,6 +81,10 @@ class SwarmSide(ABC):
         self.until(lambda: len(self.running(service)) == replicas)
         return service
 
+    @abstractmethod
+    def deploy_exiting(self, name: str, secret: str, restart: Json, *, job: bool = False) -> str:
+        """Deploy one task with a restart policy, as a replicated job or service; return the id."""
+
     def edit(self, service: str, change: Callable[[Json], None]) -> None:
         """Write a service's spec, retrying after a concurrent write."""
 
@@ -292,6 +296,18 @@ class InMemory(SwarmSide):
         secrets = [self.reference(secret)]
         return self.fake.deploy(self.name(name), replicas, action, secrets=secrets, **update)
 
+    def deploy_exiting(self, name: str, secret: str, restart: Json, *, job: bool = False) -> str:
+        secrets = [self.reference(secret)]
+        return self.fake.deploy(
+            self.name(name),
+            1,
+            "pause",
+            secrets=secrets,
+            restart=restart,
+            job=job,
+            Order="stop-first",
+        )
+
     def close(self) -> None:
         """Do nothing: the fake holds no resources."""
 
@@ -351,6 +367,21 @@ class RealSwarm(SwarmSide):
             Image=self._image,
             Env=["SLOT={{.Task.Slot}}"],
         )
+
+    def deploy_exiting(self, name: str, secret: str, restart: Json, *, job: bool = False) -> str:
+        container = {
+            "Image": self._image,
+            "Command": ["sh", "-c", _COMMAND],
+            "Secrets": [self.reference(secret)],
+        }
+        once = {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}}
+        spec = {
+            "Name": self.name(name),
+            "TaskTemplate": {"ContainerSpec": container, "RestartPolicy": restart},
+            "Mode": once if job else {"Replicated": {"Replicas": 1}},
+            "EndpointSpec": {"Mode": "dnsrr"},
+        }
+        return str(self._engine.call("POST", "/services/create", spec)["ID"])
 
     def _set_availability(self, availability: str) -> None:
         (node,) = self.client.nodes()

@@ -41,6 +41,7 @@ class Cluster:
         imageless: Names of services whose image is on no node.
         slow: Names of services whose tasks take long to start.
         workers: Seconds after which tasks exit with 0, by the name of their service.
+        runs: The same for the next tasks of a service, one each; ``workers`` applies after these.
         history: The number of tasks that are kept of each slot (``--task-history-limit``).
         rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: Ids of each service and Docker secret with which a process was started.
@@ -57,11 +58,13 @@ class Cluster:
         self.imageless: set[str] = set()
         self.slow: set[str] = set()
         self.workers: dict[str, float] = {}
+        self.runs: dict[str, list[float]] = {}
         self.history = 5
         self.rejected: set[str] = set()
         self.started: set[tuple[str, str]] = set()
         self.failed: set[str] = set()
         self._since: dict[str, float] = {}
+        self._run_lengths: dict[str, float] = {}
         self._secrets_on_nodes: set[tuple[str, str]] = set()
 
     # --- what the orchestrator does --------------------------------------------------------------
@@ -89,11 +92,17 @@ class Cluster:
         return [task for task in self.tasks if task["ServiceID"] == service["ID"]]
 
     def slots(self, service: Json) -> dict[int, list[Json]]:
-        """Return a service's tasks that are desired to be ready or running, by slot."""
+        """Return a service's tasks that are desired to be ready or running, by slot.
+
+        A task that is not restarted keeps its slot, so that only an update runs it again.
+        """
         by_slot: dict[int, list[Json]] = {}
         for task in self.of(service):
             if task["DesiredState"] in ("ready", "running"):
                 by_slot.setdefault(task["Slot"], []).append(task)
+        for slot, last in {task["Slot"]: task for task in self.of(service)}.items():
+            if last["DesiredState"] == "shutdown" and not is_restarted(last):
+                by_slot.setdefault(slot, [last])
         return by_slot
 
     def is_down(self, task: Json) -> bool:
@@ -118,6 +127,8 @@ class Cluster:
     def run(self, task: Json) -> None:
         """Let a task run."""
         self._since[task["ID"]] = self._clock()
+        if lengths := self.runs.get(self._name(task)):
+            self._run_lengths[task["ID"]] = lengths.pop(0)
         self._started(task)
         self._set_status(task, "running")
 
@@ -134,7 +145,7 @@ class Cluster:
                 self._set_status(task, "failed", EXIT)
             elif self._completes(task):
                 self._set_status(task, "complete")
-        elif task["DesiredState"] == "running" and not self._is_starting(task):
+        elif task["DesiredState"] != "ready" and not self._is_starting(task):
             error = self._refusal(task)
             if error:
                 self._set_status(task, "failed", error)
@@ -181,7 +192,7 @@ class Cluster:
         held = {self._store.data[r["SecretID"]].decode() for r in secrets_of(task["Spec"])}
         if HASTY in held and age >= _HASTY_AGE:
             return True
-        return age >= self.workers.get(self._name(task), inf)
+        return age >= self._run_lengths.get(task["ID"], self.workers.get(self._name(task), inf))
 
     def _keep(self, task: Json) -> None:
         """Hand a node the secrets of a task: it keeps them until the last task with them ends."""
@@ -203,7 +214,7 @@ class Cluster:
         elif load:
             task["NodeID"] = min(load, key=lambda name: load[name])
             self._keep(task)
-            self._set_status(task, "starting" if task["DesiredState"] == "running" else "ready")
+            self._set_status(task, "ready" if task["DesiredState"] == "ready" else "starting")
         else:
             self._set_status(
                 task, "pending", f"no suitable node ({len(self.nodes)} nodes not available)"
@@ -243,6 +254,11 @@ class Cluster:
 def ended(task: Json) -> bool:
     """Return whether a task is in a terminal state."""
     return task.get("Status", {}).get("State") in _ENDED
+
+
+def is_restarted(task: Json) -> bool:
+    """Return whether a task that has ended gets a successor."""
+    return bool(task["Spec"]["RestartPolicy"]["Condition"] != "none")
 
 
 def _takes_tasks(node: Json) -> bool:

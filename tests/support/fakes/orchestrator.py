@@ -9,13 +9,16 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
   finished even if the update has been stopped by then.
 - With ``start-first`` a task that fails before it runs leaves the old one of its slot alone.
 - An updater waits for the tasks that it has begun, however long: on a node that is down, for ever.
+- A restart waits for the policy's delay; an update does not.
+- A replicated job has no updater. Each write of it begins a new iteration.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from math import inf
 
-from tests.support.fakes.cluster import Cluster, ended
+from tests.support.fakes.cluster import Cluster, ended, is_restarted
 from tests.support.fakes.store import Json, Store, copied, replicas_of
 
 _NANO = 1_000_000_000
@@ -68,11 +71,14 @@ class Orchestrator:
         self._cluster = cluster
         self._updaters: dict[str, Updater] = {}
         self._written: set[str] = set()
+        self._delayed: dict[str, float] = {}
         self.hasty = False
 
     def written(self, service: Json) -> None:
         """Record a write of a service, so that the next tick reconciles it."""
         self._store.touch(service)
+        if "ReplicatedJob" in service["Spec"]["Mode"]:
+            self._begin_iteration(service)
         self._written.add(service["ID"])
 
     def forget(self, service_id: str) -> None:
@@ -83,6 +89,9 @@ class Orchestrator:
     def tick(self) -> None:
         """Let a second pass."""
         for service in self._store.services.values():
+            if "ReplicatedJob" in service["Spec"]["Mode"]:
+                self._run_job(service)
+                continue
             for step in (
                 (self._handle_failure, self._restart)
                 if self.hasty
@@ -96,6 +105,9 @@ class Orchestrator:
     def reconcile(self, service: Json) -> None:
         """Bring a service to the number of its tasks, and begin to bring them to its spec."""
         self._written.discard(service["ID"])
+        if "ReplicatedJob" in service["Spec"]["Mode"]:
+            self._run_job(service)
+            return
         slots, wanted = self._cluster.slots(service), replicas_of(service)
         kept = sorted(slots, key=lambda slot: (not _runs(slots[slot]), slot))[:wanted]
         for slot in slots.keys() - set(kept):
@@ -123,7 +135,43 @@ class Orchestrator:
             for task in tasks:
                 if ended(task) or self._cluster.must_leave(task):
                     task["DesiredState"] = "shutdown"
-                    self._cluster.start(service, slot)
+                    if is_restarted(task):
+                        self._start_successor(service, slot)
+                elif self._delayed.get(task["ID"], inf) <= self._store.clock():
+                    task["DesiredState"] = "running"
+
+    def _start_successor(self, service: Json, slot: int) -> None:
+        delay = service["Spec"]["TaskTemplate"]["RestartPolicy"]["Delay"] / _NANO
+        task = self._cluster.start(service, slot, desired="ready" if delay else "running")
+        if delay:
+            self._delayed[task["ID"]] = self._store.clock() + delay
+
+    def _begin_iteration(self, service: Json) -> None:
+        index = service["JobStatus"]["JobIteration"]["Index"] + 1 if "JobStatus" in service else 0
+        now = self._store.clock.text
+        service["JobStatus"] = {"JobIteration": {"Index": index}, "LastExecution": now}
+
+    def _run_job(self, service: Json) -> None:
+        """Start tasks of a job's present iteration until enough have completed."""
+        if "JobStatus" not in service:
+            self._begin_iteration(service)
+        iteration, job = service["JobStatus"]["JobIteration"], service["Spec"]["Mode"]
+        completed, running = set(), set()
+        for task in self._cluster.of(service):
+            if task["JobIteration"] != iteration:
+                if not ended(task):
+                    task["DesiredState"] = "remove"
+            elif task["Status"]["State"] == "complete":
+                completed.add(task["Slot"])
+            elif ended(task) or self._cluster.must_leave(task):
+                task["DesiredState"] = "shutdown"
+            elif task["DesiredState"] == "complete":
+                running.add(task["Slot"])
+        slots = range(job["ReplicatedJob"]["TotalCompletions"])
+        free = [slot for slot in slots if slot not in completed | running]
+        for slot in free[: replicas_of(service) - len(running)]:
+            task = self._cluster.start(service, slot, desired="complete")
+            task["JobIteration"] = dict(iteration)
 
     def _dirty_slots(self, service: Json) -> list[int]:
         """Return the slots that are not as the spec says."""

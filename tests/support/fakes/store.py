@@ -94,4 +94,26 @@ def secrets_of(template: Json) -> list[Json]:
 
 def replicas_of(service: Json) -> int:
     """Return how many tasks a service should have."""
-    return int(service["Spec"]["Mode"]["Replicated"]["Replicas"])
+    return count_of(service["Spec"])
+
+
+def count_of(spec: Json) -> int:
+    """Return a spec's replicas, or how many tasks of a replicated job may run at once."""
+    mode = spec["Mode"]
+    if "ReplicatedJob" in mode:
+        return int(mode["ReplicatedJob"]["MaxConcurrent"])
+    return int(mode["Replicated"]["Replicas"])
+
+
+def with_count(spec: Json, count: int) -> Json:
+    """Return a spec with another count; a job's total of completions stays."""
+    mode = spec["Mode"]
+    if "ReplicatedJob" in mode:
+        return {**spec, "Mode": {"ReplicatedJob": mode["ReplicatedJob"] | {"MaxConcurrent": count}}}
+    return {**spec, "Mode": {"Replicated": {"Replicas": count}}}
+
+
+def is_job(spec: Json) -> bool:
+    """Return whether a service's tasks stay finished: it is a job by its mode or restart policy."""
+    is_restarted = spec["TaskTemplate"]["RestartPolicy"]["Condition"] != "none"
+    return "ReplicatedJob" in spec["Mode"] or not is_restarted

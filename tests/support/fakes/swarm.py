@@ -55,6 +55,7 @@ class FakeSwarm:
         imageless: Names of services whose image is on no node.
         slow: Names of services whose tasks take long to start.
         workers: Seconds after which tasks exit with 0, by the name of their service.
+        runs: The same for the next tasks of a service, one each.
         asked: The kinds of the reads, in order.
         rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: The Docker secrets with which processes were started; see ``Cluster``.
@@ -81,6 +82,7 @@ class FakeSwarm:
         self.imageless = self._cluster.imageless
         self.slow = self._cluster.slow
         self.workers = self._cluster.workers
+        self.runs = self._cluster.runs
         self.rejected = self._cluster.rejected
         self.started = self._cluster.started
         self.failed = self._cluster.failed
@@ -272,6 +274,8 @@ class FakeSwarm:
         action: str,
         *,
         secrets: Iterable[Json] = (),
+        restart: Json | None = None,
+        job: bool = False,
         **update: Any,
     ) -> str:
         """Deploy a service; its tasks run at once.
@@ -279,6 +283,8 @@ class FakeSwarm:
         Args:
             action: Its FailureAction.
             secrets: References to Docker secrets.
+            restart: Fields of its restart policy.
+            job: Whether it is a replicated job, with as many completions as ``replicas``.
             update: Further fields of its update configuration.
         """
         quick = {"Parallelism": 1, "Monitor": 1_000_000_000, "Order": "start-first"}
@@ -293,12 +299,17 @@ class FakeSwarm:
             "Labels": {},
             "TaskTemplate": {
                 "ContainerSpec": {"Image": "i", "Env": [], "Secrets": list(secrets)},
-                "RestartPolicy": {"Condition": "any", "Delay": 0},
+                "RestartPolicy": {"Condition": "any", "Delay": 0, **(restart or {})},
             },
             "Mode": {"Replicated": {"Replicas": replicas}},
             "UpdateConfig": {**quick, "FailureAction": action, **update},
             "RollbackConfig": rollback_config,
         }
+        if job:
+            del spec["UpdateConfig"], spec["RollbackConfig"]
+            spec["Mode"] = {
+                "ReplicatedJob": {"MaxConcurrent": replicas, "TotalCompletions": replicas}
+            }
         self._check_references(spec)
         service_id = self._store.new(self._store.services, "v", spec)
         service = self._store.services[service_id]

@@ -1,0 +1,103 @@
+"""The models' assumptions about jobs of both forms, and about a restart delay."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.contract.sides import is_finished
+from tests.support.fakes import HASTY
+from tests.support.fakes.store import with_count
+
+pytestmark = pytest.mark.delivery
+
+FORMS = {
+    "restart: none": ({"Condition": "none"}, False),
+    "replicated-job": ({"Condition": "on-failure", "Delay": 0}, True),
+}
+HOUR = 3600 * 10**9
+
+
+def completed(side, service):
+    tasks = side.tasks(service)
+    return [side.held(task["Spec"]) for task in tasks if task["Status"]["State"] == "complete"]
+
+
+def rewrite(side, service, secret, count):
+    """Change the reference and the count in one update."""
+
+    def change(spec):
+        spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = [side.reference(secret)]
+        spec.update(with_count(spec, count))
+
+    side.edit(service, change)
+
+
+def finished_job(side, form):
+    restart, job = FORMS[form]
+    side.secret("one", HASTY)
+    side.secret("two", HASTY)
+    service = side.deploy_exiting("migrate", "one", restart, job=job)
+    side.until(lambda: completed(side, service))
+    return service
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_finished_job_that_is_scaled_to_0_runs_only_at_the_next_deploy(side, form):
+    _, is_replicated_job = FORMS[form]
+    service = finished_job(side, form)
+    (task,) = side.tasks(service)
+    if is_replicated_job:
+        assert (task["DesiredState"], task.get("Slot", 0)) == ("complete", 0)
+
+    rewrite(side, service, "two", 0)
+    side.pass_by()
+    assert side.holders(service, "two") == []
+    assert side.state(service) is None
+    (listed,) = side.client.services([service])
+    assert listed["ServiceStatus"]["DesiredTasks"] == 0
+    # Only a replicated job keeps its finished tasks.
+    assert len(side.tasks(service)) == is_replicated_job
+
+    rewrite(side, service, "two", 1)
+    side.until(lambda: ("two",) in completed(side, service))
+    side.pass_by()
+    assert len(side.holders(service, "two")) == 1
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_only_a_replicated_job_runs_again_at_any_write_and_both_for_a_new_secret(side, form):
+    _, is_replicated_job = FORMS[form]
+    service = finished_job(side, form)
+    side.edit(service, lambda _spec: None)
+    side.pass_by()
+    side.until(lambda: all(map(is_finished, side.tasks(service))))
+    assert len(side.tasks(service)) == 1 + is_replicated_job
+
+    side.roll(service, "two")
+    side.until(lambda: ("two",) in completed(side, service))
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_scaling_a_running_job_to_0_stops_it(side, form):
+    restart, job = FORMS[form]
+    side.secret("endless")
+    service = side.deploy_exiting("migrate", "endless", restart, job=job)
+    side.until(lambda: [task["Status"]["State"] for task in side.tasks(service)] == ["running"])
+    rewrite(side, service, "endless", 0)
+    side.until_ended(service, "endless")
+
+
+def test_a_successor_waits_ready_for_the_restart_delay_and_an_update_does_not(side):
+    side.secret("one", HASTY)
+    side.secret("two", HASTY)
+    service = side.deploy_exiting("timer", "one", {"Condition": "any", "Delay": HOUR})
+
+    def states(secret):
+        tasks = side.holders(service, secret)
+        return sorted((task["Status"]["State"], task["DesiredState"]) for task in tasks)
+
+    waiting = [("complete", "shutdown"), ("ready", "ready")]
+    side.until(lambda: states("one") == waiting)
+    side.roll(service, "two")
+    side.until(lambda: states("two") == waiting)
+    assert states("one") == [("complete", "shutdown"), ("shutdown", "shutdown")]
