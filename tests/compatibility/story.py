@@ -33,22 +33,7 @@ def json_keys(lab, database, run, *, release=None):
         else:
             run(*words)
 
-    if not first_release:
-        lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
-    lab.settings(retain={"versions": 5}, rollout={"bake": "2s"})
-    if has_layout_2:
-        _configure_layout_2(lab, database)
-        _configure_status(lab)
-    if has_aliases:
-        _configure_aliases_and_requests(lab)
-    _grant(lab)
-    if first_release:
-        lab.settings(vault={k: v for k, v in lab.vault_settings().items() if k != "policy"})
-    for name, services in (("pw", {"api": {"target": "pw"}}), ("key", {"web": {"target": "key"}})):
-        lab.secret(name, services)
-        lab.rotate(name)
-    lab.service("api", command=POISON, replicas=1)
-    lab.service("web", replicas=1)
+    _configure(lab, database, release)
     show("plan")
     run("sync")
     if has_aliases:
@@ -82,6 +67,25 @@ def json_keys(lab, database, run, *, release=None):
     address, new = lab.vault_address, str(lab.folder / "new.yaml")
     show("init", "-c", new, "--address", address, "--secret", "a=b:c@d", "--yes")
     return found
+
+
+def _configure(lab, database, release):
+    if release != "bc1d07f":
+        lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
+    lab.settings(retain={"versions": 5}, rollout={"bake": "2s"})
+    if release not in WITHOUT_LAYOUT_2:
+        _configure_layout_2(lab, database)
+        _configure_status(lab)
+    if release not in WITHOUT_ALIASES:
+        _configure_aliases_and_requests(lab)
+    _grant(lab)
+    if release == "bc1d07f":
+        lab.settings(vault={k: v for k, v in lab.vault_settings().items() if k != "policy"})
+    for name, services in (("pw", {"api": {"target": "pw"}}), ("key", {"web": {"target": "key"}})):
+        lab.secret(name, services)
+        lab.rotate(name)
+    lab.service("api", command=POISON, replicas=1)
+    lab.service("web", replicas=1)
 
 
 def _grant(lab):
