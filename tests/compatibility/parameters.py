@@ -11,6 +11,8 @@ from importlib import import_module
 from inspect import Parameter
 from pathlib import Path
 
+from pydantic import BaseModel
+
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
@@ -57,6 +59,8 @@ def _has_own_signature(value):
 
 
 def _parameters(value):
+    if inspect.isclass(value) and issubclass(value, BaseModel):
+        value.model_rebuild()  # until a deferred model is built, its signature is `(**data)`
     return list(inspect.signature(value).parameters.values())
 
 
