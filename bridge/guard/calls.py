@@ -6,7 +6,7 @@ import base64
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import parse_qsl
@@ -52,7 +52,14 @@ def answer(
             path, _, query = target.partition("?")
             object_id = next(filter(_ID.fullmatch, path.split("/")), "")
             body = _parsed(content) if method == "POST" else None
-            call = _Call(rules, engine, object_id, dict(parse_qsl(query)), body, record=record)
+            call = _Call(
+                rules=rules,
+                engine=engine,
+                object_id=object_id,
+                query=dict(parse_qsl(query)),
+                body=body,
+                record=record,
+            )
             return handler(call)
     raise Refused(Rule.CALL, f"the bridge needs no such {method} request")
 
@@ -64,7 +71,7 @@ def _parsed(content: bytes) -> object:
         raise Refused(Rule.BODY, "the body is no JSON") from None
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class _Call:
     """One request whose URL is one of ``engine_rights``, which also fixes the query's form."""
 
@@ -73,7 +80,6 @@ class _Call:
     object_id: str
     query: dict[str, str]
     body: object
-    _: KW_ONLY
     record: Callable[[Write], None]
 
     # --- reading ---------------------------------------------------------------------------------

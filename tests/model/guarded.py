@@ -101,13 +101,12 @@ class GuardedWrites:
             wanted: The fields that the guard must write; by default those of the body.
         """
         engine, content = _Engine(self._swarm), json.dumps(body)
-        query = {"version": str(index)}
         call = calls._Call(  # noqa: SLF001 - the fake's ids fit none of the guard's URLs
-            self._rules,
-            cast("Engine", engine),
-            object_id,
-            query,
-            json.loads(content),
+            rules=self._rules,
+            engine=cast("Engine", engine),
+            object_id=object_id,
+            query={"version": str(index)},
+            body=json.loads(content),
             record=lambda _: None,
         )
         if len(content) > MAX_BODY:
