@@ -54,7 +54,7 @@ def deploy(options: Options, /, **given: Any) -> None:
     an error the running bridge stays untouched. Otherwise it deploys the stack, and waits until a
     new bridge leads. It exits with 5 if the new tasks fail, and with 3 after the timeout.
 
-    It needs the launcher that `init --write-stack` writes.
+    It needs the launcher that `init --guard` or `init --write-stack` writes.
     """
     from bridge.sidecar.deployment import Deployment
     from bridge.sidecar.engine import open_engine

@@ -16,6 +16,7 @@ from tests.docs.pages import blocks, instead, script_of, sections
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import docker, import_bridge, import_haproxy
+from tests.support.log_lines import log_lines
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm
 from tests.support.processes import eventually
@@ -40,7 +41,6 @@ class Site:
         self.swarm = nodes.engine("m1")
         for node in nodes.names:
             import_bridge(nodes.engine(node), IMAGE)
-            import_haproxy(nodes.engine(node), "haproxy:3.0")
             nodes.show_socket(node, "/run/docker.sock")
         self.authority, address = Authority(folder / "ca"), PrivateSwarm.ADDRESS
         ca = self.authority.file
@@ -60,11 +60,20 @@ class Site:
         self.init(options)
         self.deploy_and_rotate()
 
-    def init(self, options=""):
+    def add_haproxy(self):
+        for node in self.nodes.names:
+            import_haproxy(self.nodes.engine(node), "haproxy:3.0")
+
+    def init(self, options="", *, haproxy=False):
         example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
         self.sh(instead(example, {"make image\n": ""}))
         self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
         init = deploy.strip().rpartition("\n")[0]
+        if haproxy:
+            init = instead(init, {"--guard": "--write-stack"})
+            self.add_haproxy()
+        elif "--publish" in options:
+            self.add_haproxy()
         output = self.sh(
             instead(init, {" init ": f" init --ca /etc/vault-bridge/ca.pem {options} "})
         )
@@ -85,6 +94,28 @@ class Site:
         assert self.swarm.read("shop_api", "db_password") == ["second"] * 2
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
         assert status["credential"] == {"ends": None}
+
+    def guards_log(self, event):
+        output = self.sh("docker service logs --raw bridge_proxy 2>&1")
+        return [line for line in log_lines(output) if line["event"] == event]
+
+    def refusals(self):
+        return [line["rule"] for line in self.guards_log("guard_refused")]
+
+    def adopt_into_a_tree(self):
+        """The entry that `adopt` prints is pasted, adopted and deployed; no service is rolled."""
+        tree = "{kv: {mount: secret, prefix: apps/}, name: 'app_{path}', field: key}"
+        self.sh(f'echo "trees: [{tree}]" >> /etc/vault-bridge/bridge.yaml')
+        self.sh("vault kv put secret/apps/mail key=k; printf k | docker secret create app_mail -")
+        self.swarm.create_service("shop_mail", replicas=0, secrets=[("app_mail", "key")])
+        self.sh(script_of(ADD))
+        entry = self.sh("vault-bridge adopt app_mail 2>&1 >/dev/null", 3).splitlines()[-1]
+        self.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}\n  db_password:\n")
+        self.sh("vault-bridge adopt app_mail")
+        eventually(lambda: self.refusals() == ["owner"])  # the running guard lacks the entry
+        self.sh("vault-bridge deploy && vault-bridge sync")
+        assert "vault-bridge.adopted" in self.swarm.secret("app_mail")["Spec"]["Labels"]
+        assert self.swarm.references("shop_mail") == {"key": "app_mail"}
 
     def runs_on_the_alias(self):
         specs = [task["Spec"]["ContainerSpec"] for task in self.swarm.tasks("shop_api")]
@@ -212,6 +243,7 @@ def site(run_directory, postgres, filtered):
 def test_from_set_up_to_uninstall(site, managers):
     site = site(managers)
     site.set_up("--publish")
+    assert "service shop_api" in {line["object"] for line in site.guards_log("guard_allowed")}
     site.sh("cp -r /etc/vault-bridge /etc/stale")
     site.add_kv()
     site.deploy_a_stale_copy()
@@ -220,6 +252,7 @@ def test_from_set_up_to_uninstall(site, managers):
     site.open_page()
     site.check_without_root()
     site.roll_back()
+    assert site.refusals() == []
     site.update_image()
     for node in site.nodes.names[1:]:  # one of three has no bridge
         other = Manager(site.nodes, node, site.folder / node)
@@ -242,6 +275,7 @@ def test_later_changes(site):
         len(site.vault.call("LIST", "auth/approle/role/swarm-bridge/secret-id")["data"]["keys"])
         == 1
     )
+    site.add_haproxy()
     site.sh(script_of("docs/how-to/status-page.md"))
     assert site.swarm.references("bridge_bridge")["secret_id"] == "vault_secret_id_v2"
     site.open_page()
@@ -252,6 +286,21 @@ def test_later_changes(site):
     )
     assert "Swarm rolled it back" in site.sh("vault-bridge deploy", 5)
     assert site.bridges() == before
+
+
+@pytest.mark.acceptance
+def test_a_secret_of_a_tree_is_adopted_as_advised(site):
+    site = site(1)
+    site.init()
+    site.sh("vault-bridge deploy --yes")
+    site.adopt_into_a_tree()
+
+
+@pytest.mark.acceptance
+def test_set_up_behind_haproxy(site):
+    site = site(1)
+    site.init(haproxy=True)
+    site.deploy_and_rotate()
 
 
 class GuardedSite(Site):
@@ -319,10 +368,6 @@ class GuardedSite(Site):
         self.end_rollout("killed", version)
         assert guard["ID"] not in self.guards()
 
-    def refusals(self):
-        lines = self.sh("docker service logs --raw bridge_proxy 2>&1").splitlines()
-        return [json.loads(line)["rule"] for line in lines if "guard_refused" in line]
-
     def use_the_launcher(self):
         assert "Synced" in self.sh("vault-bridge sync")
         assert "adopt_names" in self.sh("vault-bridge adopt db_password --pattern 'other*'", 2)
@@ -343,7 +388,7 @@ def test_life_behind_the_guard(run_directory, postgres, filtered, managers, move
     with ExitStack() as exit_stack:
         folder = Path(tempfile.mkdtemp(dir=run_directory))
         site = GuardedSite(exit_stack, folder, managers, postgres)
-        site.init("" if moves_over else "--guard")
+        site.init(haproxy=moves_over)
         site.start_shop()
         if moves_over:
             site.move_over_in_a_rollout()

@@ -22,6 +22,7 @@ from bridge.cli.init.questions import (
     absolute,
     answers_to,
     on_terminal,
+    with_first_answers,
 )
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
@@ -109,12 +110,12 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     help="Prefix of the names of the bridge's own Docker secrets. Default: vault_.",
 )
 @click.option(
-    "--write-stack", is_flag=True, help="Also write the stack, its proxy's rules and a launcher."
-)
-@click.option(
     "--guard",
     is_flag=True,
-    help="Write the stack with the guard in HAProxy's place, or move an existing stack file over.",
+    help="Also write a launcher and the stack with the guard, or move an existing stack file over.",
+)
+@click.option(
+    "--write-stack", is_flag=True, help="Also write a launcher and the stack with HAProxy instead."
 )
 @_option("--stack-name", metavar="NAME", help="For the launcher. Default: bridge[-INSTANCE].")
 @_option(
@@ -129,7 +130,8 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     type=click.IntRange(1, 65535),
     is_flag=False,
     flag_value=9180,
-    help="Publish the status page and metrics on each manager, with a token. Default port: 9180.",
+    help="Publish the status page and metrics on each manager, with a token. It needs HAProxy's"
+    " image, also with --guard. Default port: 9180.",
 )
 @click.option("--force", is_flag=True, help="Overwrite existing files, policies and roles.")
 @click.option(
@@ -169,6 +171,8 @@ def init(options: Options, /, **given: Any) -> None:
     from bridge.cli.init.grant import token_of
 
     init_options = Given(**given)
+    if not init_options.existing:
+        init_options = with_first_answers(init_options)
     answers, configuration, files = _answers_and_configuration(options, init_options)
     if init_options.existing:
         _warn_of_former_name(configuration)

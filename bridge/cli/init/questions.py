@@ -21,6 +21,12 @@ if TYPE_CHECKING:
 METHODS = ("approle", "token", "jwt", "cert")
 STACK, MACHINE = "stack", "machine"
 
+_GUARD = "guard"
+_WAYS_TO_RUN = f"""\
+  {_GUARD}    as a stack, behind the guard: the bridge can change only secrets and their references
+  {STACK}    as a stack, behind HAProxy: the bridge can change any service
+  {MACHINE}  on this machine, as with systemd"""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Given:
@@ -60,6 +66,33 @@ class Given:
         return bool(self.write_stack or self.publish or self.guard)
 
 
+def with_first_answers(given: Given) -> Given:
+    """Return the options with Vault's address, the login, and how the bridge runs.
+
+    Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
+    """
+    if not (given.address or on_terminal()):
+        raise click.UsageError("--address is needed, as in https://vault.example.net:8200")
+    address = given.address or click.prompt("Address of Vault", err=True)
+    method = _ask(given.auth, "How the bridge logs in", METHODS[0], METHODS)
+    given = replace(given, address=address, auth=method)
+    if given.run_as or given.guard or not on_terminal():
+        return replace(given, run_as=given.run_as or STACK)
+    say(_WAYS_TO_RUN, err=True)
+    run_as = _ask("", "How it runs", _GUARD, (_GUARD, STACK, MACHINE))
+    if run_as == _GUARD:
+        return replace(given, run_as=STACK, guard=True)
+    return replace(given, run_as=run_as)
+
+
+def _ask(value: str | None, question: str, default: str, choices: tuple[str, ...] = ()) -> str:
+    """Return an option's value, or else the answer on a terminal, or else the default."""
+    if value or not on_terminal():
+        return value or default
+    kind = click.Choice(choices) if choices else str
+    return str(click.prompt(question, default=default, type=kind, err=True))
+
+
 def answers_to(given: Given, folder: Path) -> Answers:
     """Return the answers; ask for missing ones on a terminal.
 
@@ -68,22 +101,11 @@ def answers_to(given: Given, folder: Path) -> Answers:
     from bridge.setup.first_config import Answers, FirstSecret
 
     terminal = on_terminal()
-
-    def ask(value: str | None, question: str, default: str, choices: tuple[str, ...] = ()) -> str:
-        if value or not terminal:
-            return value or default
-        kind = click.Choice(choices) if choices else str
-        return str(click.prompt(question, default=default, type=kind, err=True))
-
-    if not (given.address or terminal):
-        raise click.UsageError("--address is needed, as in https://vault.example.net:8200")
-    address = given.address or click.prompt("Address of Vault", err=True)
-    method = ask(given.auth, "How the bridge logs in", METHODS[0], METHODS)
-    run_as = ask(given.run_as, "How it runs", STACK, (STACK, MACHINE))
+    given = with_first_answers(given)
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
     mount = given.mount or (
-        "secret" if has_secrets else ask("", "Where the KV engine is mounted", "secret")
+        "secret" if has_secrets else _ask("", "Where the KV engine is mounted", "secret")
     )
     secrets = given.secrets
     while terminal and not has_secrets:
@@ -99,16 +121,16 @@ def answers_to(given: Given, folder: Path) -> Answers:
             secrets += (FirstSecret.read(line),)
         except ValueError as error:
             say(str(error), err=True)
-    defaults = Answers(address=address)
+    defaults = Answers(address=given.address)
     return replace(
         defaults,
         namespace=given.namespace,
-        method=method,
+        method=given.auth,
         auth_mount=given.auth_mount,
         role=given.role or defaults.role,
         ca=absolute(given.ca),
         instance=given.instance or defaults.instance,
-        stack=run_as == STACK,
+        stack=given.run_as == STACK,
         folder=str(folder),
         docker_host=given.docker_host or defaults.docker_host,
         mount=mount,

@@ -151,7 +151,8 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:
-        yield f"  {program} init --existing --write-stack"
+        yield f"  {program} init --existing --guard"
+        yield f"  or, behind HAProxy: {program} init --existing --write-stack"
     else:
         yield from (f"  {program} check", f"  {program} run")
 

@@ -14,6 +14,7 @@ from bridge.cli.init import command, questions
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.setup.stack import template
+from bridge.sidecar.guarding import is_guarded
 from bridge.sources.kv.source import KvPath
 
 ADDRESS = "https://vault.example.net:8200"
@@ -110,6 +111,28 @@ def test_missing_answers_are_prompted_on_a_terminal(
     assert configuration.settings.vault.address == ADDRESS
     assert "NAME=PLACE is needed" in result.stderr
     assert "Address of Vault" not in result.stdout  # stdout may be redirected to a file
+
+
+@pytest.mark.parametrize(
+    ("options", "answer", "written"),
+    [((), "", "guard"), ((), "stack", None), (("--write-stack",), "stack", "haproxy")],
+)
+def test_the_guard_is_offered_first(
+    config: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    options: tuple[str, ...],
+    answer: str,
+    written: str | None,
+) -> None:
+    for module in (command, questions):
+        monkeypatch.setattr(module, "on_terminal", lambda: True)
+    result = _init(config, *options, typed=f"{ADDRESS}\n\n{answer}\n\n\n")
+    assert result.exit_code == 0, result.output
+    assert "(guard, stack, machine) [guard]" in result.stderr
+    assert config.with_suffix(".yml").exists() == bool(written)
+    assert config.with_name("haproxy.cfg").exists() == (written == "haproxy")
+    if written:
+        assert is_guarded(config.with_suffix(".yml").read_text()) == (written == "guard")
 
 
 # --- an existing configuration --------------------------------------------------------------------

@@ -8,6 +8,7 @@ import subprocess
 from unittest.mock import Mock
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from bridge.cli import cli
@@ -217,7 +218,7 @@ def test_a_watch_does_not_outlive_the_launcher(launch, tmp_path):
     eventually(lambda: killed.read_text().split() == [name])
 
 
-def test_sync_goes_through_the_guard_or_does_not_run(launch, tmp_path):
+def test_sync_goes_through_the_guard_or_does_not_run(launch, tmp_path, capfd):
     docker = tmp_path / "docker"
     direct = f"{docker}:/run/engine/engine.sock"
     assert direct in launch("sync")
@@ -227,6 +228,10 @@ def test_sync_goes_through_the_guard_or_does_not_run(launch, tmp_path):
         with pytest.raises(subprocess.CalledProcessError) as failure:
             launch(*words)
         assert failure.value.returncode == code
+    with pytest.raises(subprocess.CalledProcessError):
+        launch("adopt", "db", "--pattern", "x*", "--pattern=y.[0-9]")
+    line = capfd.readouterr().err.splitlines()[-1]
+    assert yaml.safe_load(line) == {"adopt_names": ["x*", "y.[0-9]"]}
     docker.write_text(DOCKER + guard + 'case "$*" in ps*bridge_proxy) echo container ;; esac\n')
     arguments = launch("sync")
     assert "bridge_engine:/run/engine:ro" in arguments
