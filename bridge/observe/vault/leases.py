@@ -125,7 +125,8 @@ class Lookups:
                 view = GenerationView(now, down, down)
             elif view is None or view.is_outdated(now):
                 between()
-                view = look_at_generation(self._vault, version, now)
+                polled = vault.paths.get(version.identity.source)
+                view = look_at_generation(self._vault, version, now, polled)
                 if isinstance(view.lease, Unknown) and view.lease.away:
                     failures += 1
                     vault_is_down = failures >= MOST_HUNG or not self._vault.is_up()

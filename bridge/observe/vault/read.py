@@ -14,7 +14,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import instant
 from bridge.model.vault.folder import Apart, Unit
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import Document, Life, Unknown, Unreadable
+from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
 from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault.cache import VaultAnswers
 from bridge.servers.vault import Vault
@@ -107,11 +107,17 @@ def _read_source(vault: Vault, source: Source, *, patient: bool) -> Document | U
         )
 
 
-def look_at_generation(vault: Vault, version: SecretVersion, now: float) -> GenerationView:
+def look_at_generation(
+    vault: Vault, version: SecretVersion, now: float, polled: Document | Unreadable | None = None
+) -> GenerationView:
     """Look up a generation's lease, and the custody token that holds it.
 
     Vault reports times by its own clock. They are converted through the remaining TTL, so that
     clock skew does not matter.
+
+    Args:
+        polled: The latest answer for its source. A certificate's issuer is read too, unless that
+            answer is about the same one.
     """
     leased = version.leased
     if leased is None:
@@ -127,7 +133,7 @@ def look_at_generation(vault: Vault, version: SecretVersion, now: float) -> Gene
         elsewhere = Unknown(Reason.UNMAPPED, message)
         return GenerationView(now, elsewhere, elsewhere)
     if expires:
-        fate = _unknown_on_error(lambda: _certificate_fate(vault, version, leased, now))
+        fate = _unknown_on_error(lambda: _certificate_fate(vault, version, leased, now, polled))
         return GenerationView(now, fate, fate)
     lease = _look_up(lambda: vault.leases.lease(leased.lease), now)
     if isinstance(lease, Unknown):
@@ -140,14 +146,24 @@ def look_at_generation(vault: Vault, version: SecretVersion, now: float) -> Gene
     return GenerationView(now, lease, custody)
 
 
-def _certificate_fate(vault: Vault, version: SecretVersion, leased: Leased, now: float) -> Fate:
+def _certificate_fate(
+    vault: Vault,
+    version: SecretVersion,
+    leased: Leased,
+    now: float,
+    polled: Document | Unreadable | None,
+) -> Fate:
     source = version.identity.source
     started, expiry = (instant(at) / _NANO for at in (version.identity.created, leased.expires))
     if expiry <= now or kind_of(source).is_revoked(vault, source, leased):
         return Gone()
-    return Life(
+    life = Life(
         started=started, ends=expiry, granted=expiry - started, renewed=False, renewable=False
     )
+    is_polled = isinstance(polled, IssuerDocument) and polled.issuer == leased.issuer
+    if is_polled or leased.retiring:
+        return life
+    return replace(life, revoked_issuer=kind_of(source).revoked_issuer(vault, source, leased) or "")
 
 
 def _look_up(

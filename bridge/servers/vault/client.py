@@ -200,6 +200,13 @@ class Vault:
         except HttpError as error:
             raise refusal(error, source, place, "read") from None
 
+    def list_keys(self, source: Source, place: str) -> list[str]:
+        """Return the keys below an API path; otherwise like ``read``."""
+        try:
+            return list(data_of(self._session.read(f"{quote(place)}?list=true"))["keys"])
+        except HttpError as error:
+            raise refusal(error, source, place, "list") from None
+
     def write(self, source: Source, place: str, body: Json) -> Json:
         """Post once to an API path; otherwise like ``read``. Returns ``data``, which may be empty.
 
