@@ -14,7 +14,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import EVERYTHING, Seen
 
-_NEED_VAULT = frozenset({Do.ROTATE, Do.RESYNC})
+_NEED_VAULT = frozenset({Do.ROTATE, Do.RESYNC, Do.ADOPT})
 
 
 @dataclass(frozen=True, slots=True)

@@ -53,8 +53,10 @@ def summarise(
     changes = changed_contents(versions.targets)
     ages = _ages(versions.targets, context)
     overdue = {name: age.notice for name, age in ages.items() if age.notice}
+    refused = {h.secret: h for h in decision.holds if h.reason == Reason.WISH_REFUSED}
+    notices = changes | overdue | refused
     conditions, holds = _conditions(
-        decision.holds, versions, services, credentials, context, notices=changes | overdue
+        decision.holds, versions, services, credentials, context, notices=notices
     )
     conditions = tuple(
         _with_age(condition, ages) for condition in _with_aliases(conditions, aliases)

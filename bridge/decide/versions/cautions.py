@@ -130,17 +130,14 @@ def _rollback_cautions(version: SecretVersion | None, swarm: SwarmView) -> Itera
 def _former_issuer_cautions(
     version: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> Iterator[str]:
-    """Warn of a certificate whose issuer was replaced, since only the present one is read."""
+    """Warn of a certificate whose issuer was replaced."""
     if (
         version
         and version.leased
         and versions[0].leased
         and version.leased.issuer != versions[0].leased.issuer
     ):
-        yield (
-            f"{version.docker_name} is of a former issuer, which the bridge no longer watches:"
-            " make sure that this issuer is not revoked."
-        )
+        yield f"{version.docker_name} is of a former issuer: make sure that clients still trust it."
 
 
 def what_stays(

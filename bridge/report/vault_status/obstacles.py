@@ -15,7 +15,7 @@ from bridge.decide.versions.use import (
 )
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY, Kind, Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -38,20 +38,31 @@ class Obstacle:
 
 
 def of_services(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the services that the bridge will never update by itself."""
+    """Yield the missing services and the jobs, which an ordinary rollout does not update."""
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         step = f"deploy {name}, or remove it from the `services` of {condition.name}"
         yield Obstacle(f"the listed service {name} does not exist", step, holds=True)
-    for name in (s.name for s in condition.services if s.reason == Reason.WOULD_RERUN):
-        if service := swarm.service_by_name.get(name):
+    for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
+        if job.state == State.ROLLING:
+            yield Obstacle(f"{job.name} is updated and scaled to 0 once it has finished")
+        elif service := swarm.service_by_name.get(job.name):
             yield _not_updated(service, condition.name, swarm)
 
 
 def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
     text = f"{service.name} is not updated, since that would run it again"
-    if service.kind == Kind.REPLICATED:
-        scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
-        return Obstacle(text, f"once {service.name} has finished, `{scale}`", holds=True)
+    if service.scales_to_zero:
+        step = f"let {service.name} finish; if it is no job, give it `kind: server`"
+        return Obstacle(text, step, holds=True)
+    if service.always_restarts:
+        step = f"give {service.name} `kind: worker`, since Swarm restarts it and it never finishes"
+        return Obstacle(text, step, holds=True)
+    if service.has_count:
+        step = "set `rollout.on_finished_job: scale_to_zero`"
+        if service.kind == Kind.REPLICATED:
+            scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
+            step += f"; or once {service.name} has finished, `{scale}`"
+        return Obstacle(text, step, holds=True)
     remove = encode.shell("docker", "service", "rm", service.name)
     step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
     step += f" {secret} if it is listed"
