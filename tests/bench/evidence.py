@@ -60,6 +60,7 @@ def _measure(rotations):
         file = Path(folder, "audit.jsonl")
         write_log(file, rotations)
         command = ["-m", "bridge", "-c", f"{folder}/none.yaml", "evidence", "--report", file]
+        command.append("--offline")
         with subprocess.Popen([sys.executable, *command], cwd=ROOT, stdout=subprocess.PIPE) as run:
             page = run.stdout.read().decode()
             _, status, used = os.wait4(run.pid, 0)

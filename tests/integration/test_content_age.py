@@ -52,7 +52,7 @@ def test_only_a_new_value_restarts_the_age(lab, on_unchanged):
 
     report = lab.cli("evidence", "--report")
     assert outcomes(report) == ["good", "unchanged", "unchanged", "unchanged", "good", "unchanged"]
-    assert "- Rotations: 2 (2 good)." in report
+    assert "- Rotations: 1 (1 good)." in report
     assert f"in use is 6, with content of {at_first[0]}" in report
     rows = csv.DictReader(lab.cli("evidence", "--csv").splitlines())
     unchanged = [row["version"] for row in rows if row["act"] == "good" and row["unchanged"]]

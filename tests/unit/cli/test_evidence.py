@@ -32,7 +32,7 @@ def file(tmp_path: Path) -> Path:
 
 
 def test_intact_file_verifies(file: Path) -> None:
-    result = _run(str(file))
+    result = _run("--offline", str(file))
     assert result.exit_code == 0
     assert f"Whole: {len(RECORDS)} records." in result.stderr
     assert "not compared with the swarm" in result.stderr
@@ -113,7 +113,9 @@ def test_changed_record_is_reported_with_its_line_and_exit_code_3(file: Path) ->
 def test_filters_select_records_while_the_whole_chain_is_verified(file: Path) -> None:
     since = ("--since", "2026-12-01")
     assert _run(*since, "--csv", str(file)).stdout.count("\n") == 1 + 5
-    document = json.loads(_run("--json", "--until", "2026-11-02T00:00:00Z", str(file)).stdout)
+    document = json.loads(
+        _run("--offline", "--json", "--until", "2026-11-02T00:00:00Z", str(file)).stdout
+    )
     assert (document["whole"], len(document["records"])) == (True, 4)
     assert "# Rotations of secrets" in _run("--report", str(file)).stdout
 
@@ -155,7 +157,7 @@ def test_missing_audit_file_is_explained(tmp_path: Path) -> None:
 def test_log_is_read_from_stdin(file: Path) -> None:
     lines = file.read_text().splitlines()
     log = "".join(f'{{"event": "audit", "record": {line}}}\n' for line in lines)
-    assert _run("-", text=log).exit_code == 0
+    assert _run("--offline", "-", text=log).exit_code == 0
 
 
 def test_each_instance_has_a_chain_of_its_own(file: Path, tmp_path: Path) -> None:
@@ -257,7 +259,7 @@ def test_record_of_an_earlier_release_is_verified_and_shown_masked(
     records, _ = chained([{**entry, "message": error} for entry in RECORDS])
     file = tmp_path / "audit.jsonl"
     file.write_text("".join(json.dumps(entry) + "\n" for entry in records))
-    result = _run(str(file), *flags)
+    result = _run("--offline", str(file), *flags)
     assert result.exit_code == 0
     assert "Hunter2" not in result.output
     assert "record 1 is shown masked" in result.output

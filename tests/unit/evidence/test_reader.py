@@ -27,7 +27,8 @@ def jsonl(records, indent=None):
 
 
 def run(*arguments, stdin=b""):
-    return CliRunner().invoke(cli, ["-c", "none.yaml", "evidence", *arguments], input=stdin)
+    command = ["-c", "none.yaml", "evidence", "--offline", *arguments]
+    return CliRunner().invoke(cli, command, input=stdin)
 
 
 READ = {

@@ -37,7 +37,8 @@ def test_the_summary_comes_first():
         "- Evidence: whole.",
         "- Verified signatures: none.",
         "- Secrets: 2.",
-        "- Rotations: 3 (2 good, 1 failed).",
+        "- Rotations: 2 (1 failed, 1 good).",
+        "- First versions, which are no rotations: 1.",
         "- Secrets without a good rotation: key.",
         "- Older than `max_age` in the period: db.",
         "- Without a `max_age`, or with an unknown age: key.",
@@ -64,7 +65,7 @@ def test_adoption_is_no_rotation():
 
 def test_adjacent_periods_count_each_rotation_once():
     day = START + 35 * DAY
-    assert "- Rotations: 2 " in page_at(RECORDS, 50, wanted=RecordFilter(until=day))
+    assert "- Rotations: 1 " in page_at(RECORDS, 50, wanted=RecordFilter(until=day))
     assert "- Rotations: 1 " in page_at(RECORDS, 50, wanted=RecordFilter(since=day))
 
 

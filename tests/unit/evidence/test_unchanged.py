@@ -37,7 +37,7 @@ PATCHED = [*rotation(1, 0), *rotation(2, 20, **UNCHANGED)]
 def test_a_patch_is_marked_and_not_counted_and_the_content_goes_on_aging():
     page = page_at(PATCHED, 40, {"db": 30 * DAY})
     assert f"| unchanged since {FIRST} |" in page
-    assert "- Rotations: 1 (1 good)." in page
+    assert "- Rotations: 0." in page
     assert "- Versions with unchanged content, which are no rotations: 1." in page
     assert "- Older than `max_age` in the period: db." in page
     assert f"is 2, with content of {FIRST}: 41.0 days, **longer" in page
@@ -57,10 +57,10 @@ def test_a_period_with_only_a_patch_has_no_good_rotation():
 
 def test_a_later_record_corrects_those_of_an_earlier_release():
     records = [*rotation(1, 0), *rotation(2, 20)]
-    assert "- Rotations: 2 (2 good)." in page_at(records, 40, {"db": 30 * DAY})
+    assert "- Rotations: 1 (1 good)." in page_at(records, 40, {"db": 30 * DAY})
     records.append(record("content_dated", 2, 30, **UNCHANGED))
     page = page_at(records, 40, {"db": 30 * DAY})
-    assert "- Rotations: 1 (1 good)." in page
+    assert "- Rotations: 0." in page
     assert "- Older than `max_age` in the period: db." in page
 
 
