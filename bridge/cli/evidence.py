@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,7 +18,7 @@ from bridge import encode
 from bridge.cli.completion import configured
 from bridge.cli.output import print_csv, say
 from bridge.cli.shared import Options, command, moment, print_json
-from bridge.errors import BridgeError, ConfigError, Exit, VaultUnreachable
+from bridge.errors import BridgeError, ConfigError, Exit, SwarmError, VaultRefused, VaultUnreachable
 from bridge.runtime.text_files import read_lines, read_text
 
 if TYPE_CHECKING:
@@ -89,37 +89,21 @@ def evidence(
     a name it reads `audit.file` of the configuration, and the rotated files beside it. It takes the
     records of the configuration's instance, and always verifies their whole chain: its end against
     the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
-    if input was not understood, or if it has no record.
+    if input was not understood, or if it has no record. Otherwise exits with 4 if the end or a
+    signature could not be verified; `--offline` leaves those checks out.
     """
-    from bridge.evidence.chain import Fault, verify
     from bridge.evidence.reader import RecordFilter
     from bridge.evidence.report import Report
 
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
     online = not offline and os.access(options.config, os.R_OK)
     configuration = _load_configuration(options, needed=online or not files)
-    paths = files or _default_files(configuration)
-    # Read the head before the log: a running bridge writes each record before it moves the head.
-    head, head_note = _read_head(configuration, offline=offline)
-    with _open_verifier(configuration, public_key, offline=offline) as (check, verifier):
-        log_exists = bool(files) or Path(paths[0]).exists()
-        lines = _lines_of_instance(
-            list(_read_log_lines(paths)) if log_exists else [], configuration
-        )
-        if not log_exists and not (head and head.seq):
-            raise NoEvidence(
-                f"{paths[0]} is not there yet: the bridge makes it with its first act",
-                hint="let the bridge that runs read its configuration again (SIGHUP), and rotate"
-                " something",
-            )
-        verdict = verify(lines, head, partial=partial, check=check)
-    if public_key and not verdict.signed and not verdict.faults:
-        message = "it has signed no record: the log was rewritten, or is not signed yet"
-        verdict = replace(verdict, faults=(Fault(str(public_key), message),))
+    verdict, notes = _verify(
+        configuration, files, public_key=public_key, partial=partial, offline=offline
+    )
     verdict = _mask_messages(verdict)
     record_filter = RecordFilter(secret, service, since, until)
     _require_known_names(record_filter, verdict.records, configuration)
-    notes = [head_note, *_signature_notes(verdict, verifier)]
     if not verdict.records:
         scope = f" of the instance {configuration.desired.instance}" if configuration else ""
         notes.append(f"there is no record{scope}: with `audit` set, each act gets one")
@@ -128,7 +112,75 @@ def evidence(
         verdict=verdict, wanted=record_filter, limits=limits, made=time.time(), checked=notes
     )
     _print_report(report, options=options, as_csv=as_csv, as_page=as_page)
-    sys.exit(Exit.HELD if verdict.faults else Exit.DONE)
+    if verdict.faults:
+        sys.exit(Exit.HELD)
+    sys.exit(Exit.UNREACHABLE if verdict.unverified else Exit.DONE)
+
+
+def _verify(
+    configuration: Configuration | None,
+    files: tuple[str, ...],
+    *,
+    public_key: str | None,
+    partial: bool,
+    offline: bool,
+) -> tuple[Verdict, list[str]]:
+    """Return the verdict, and notes on the checks that were made."""
+    from bridge.evidence.chain import verify
+
+    paths = files or _default_files(configuration)
+    log_exists = bool(files) or Path(paths[0]).exists()
+    try:
+        # Before the log: a running bridge writes each record before it moves the head.
+        head, head_note = _read_head(configuration, offline=offline)
+    except SwarmError as error:
+        if not log_exists:
+            raise  # only the swarm knows whether there should be one
+        head, head_note = None, f"{_NOT_COMPARED}: {error}"
+    is_end_known = bool(head and head.seq)
+    if not (log_exists or is_end_known):
+        raise NoEvidence(
+            f"{paths[0]} is not there yet: the bridge makes it with its first act",
+            hint="let the bridge that runs read its configuration again (SIGHUP), and rotate"
+            " something",
+        )
+    with _open_verifier(configuration, public_key, offline=offline) as (check, verifier):
+        lines = list(_read_log_lines(paths)) if log_exists else []
+        key = None if public_key else _key_name(configuration)
+        lines = _lines_of_instance(lines, configuration)
+        verdict = verify(lines, head, partial=partial, check=check, key=key)
+    if public_key:
+        verdict = _require_signature(verdict, public_key)
+    elif check is None and not offline:
+        verdict = _without_verifier(verdict)
+    notes = _signature_notes(verdict, verifier)
+    if is_end_known or offline:
+        return verdict, [head_note, *notes]
+    return replace(verdict, unverified=(head_note, *verdict.unverified)), notes
+
+
+def _key_name(configuration: Configuration | None) -> str | None:
+    audit = configuration.settings.audit if configuration else None
+    return f"{audit.transit.mount}/{audit.transit.key}" if audit and audit.transit else None
+
+
+def _require_signature(verdict: Verdict, public_key: str) -> Verdict:
+    """Fail a log without any signature: whoever rewrites the chain can leave them out."""
+    from bridge.evidence.chain import Fault
+
+    if verdict.signed or verdict.faults or verdict.unverified:
+        return verdict
+    message = "it has signed no record: the log was rewritten, or is not signed yet"
+    return replace(verdict, faults=(Fault(public_key, message),))
+
+
+def _without_verifier(verdict: Verdict) -> Verdict:
+    from bridge.evidence.chain import SIGNED
+
+    if all(record.get("act") != SIGNED for record in verdict.records):
+        return verdict
+    gap = "the signatures are unverifiable without a key: set `audit.transit`, or `--public-key`"
+    return replace(verdict, unverified=(*verdict.unverified, gap))
 
 
 def _mask_messages(verdict: Verdict) -> Verdict:
@@ -158,7 +210,13 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
     notes = [*report.checked, *verdict.notes]
     if options.as_json:
         faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
-        document = {"whole": not faults, "faults": faults, "notes": notes, "signed": verdict.signed}
+        document = {
+            "whole": not (faults or verdict.unverified),
+            "faults": faults,
+            "unverified": list(verdict.unverified),
+            "notes": [*verdict.unverified, *notes],
+            "signed": verdict.signed,
+        }
         print_json(document | {"records": [dict(record) for record in records]})
         return
     if as_csv:
@@ -169,7 +227,9 @@ def _print_report(report: Report, *, options: Options, as_csv: bool, as_page: bo
         say(f"Note: {encode.line(note)}", err=True)
     for fault in verdict.faults:
         say(f"Not whole: {encode.line(str(fault))}", err=True)
-    if not verdict.faults:
+    for gap in verdict.unverified:
+        say(f"Not verified: {encode.line(gap)}", err=True)
+    if not (verdict.faults or verdict.unverified):
         say(f"Whole: {len(verdict.records)} records.", err=True)
 
 
@@ -211,9 +271,7 @@ def _default_files(configuration: Configuration | None) -> tuple[str, ...]:
 
 
 def _read_log_lines(files: tuple[str, ...]) -> Iterator[Line]:
-    import gzip
-    import zlib
-
+    from bridge.evidence.log_files import open_log
     from bridge.evidence.reader import lines_of
 
     for name in files:
@@ -221,11 +279,10 @@ def _read_log_lines(files: tuple[str, ...]) -> Iterator[Line]:
             if name == "-":
                 yield from lines_of("stdin", read_lines(sys.stdin.buffer, errors="replace"))
                 continue
-            with (gzip.open if name.endswith(".gz") else open)(name, "rb") as stream:
-                yield from lines_of(name, read_lines(cast("IO[bytes]", stream), errors="replace"))
-        except (OSError, EOFError, zlib.error) as error:
-            why = getattr(error, "strerror", None) or "its compressed data is damaged or cut off"
-            raise NoEvidence(f"{name} cannot be read ({why})") from None
+            with open_log(Path(name)) as stream:
+                yield from lines_of(name, read_lines(stream, errors="replace"))
+        except OSError as error:
+            raise NoEvidence(f"{name} cannot be read ({error.strerror})") from None
 
 
 def _lines_of_instance(lines: list[Line], configuration: Configuration | None) -> list[Line]:
@@ -337,36 +394,42 @@ def _signature_notes(verdict: Verdict, verifier: str) -> list[str]:
     """Return a note on how much of the chain is signed; none without a verifier."""
     if not verifier:
         return []
+    if verdict.unverified and not verdict.signed:
+        return []
     if not verdict.signed:
         return [f"no record has a signature that is valid by {verifier}"]
     note = f"the records up to {verdict.signed} are signed, verified by {verifier}"
     has_unsigned = bool(verdict.records) and verdict.records[-1]["seq"] > verdict.signed
-    return [f"{note}; those after it are not signed yet" if has_unsigned else note]
+    is_plain = has_unsigned and not verdict.unverified  # else they may have such a signature
+    return [f"{note}; those after it are not signed yet" if is_plain else note]
 
 
 def _read_head(
     configuration: Configuration | None, *, offline: bool
 ) -> tuple[AuditHead | None, str]:
-    """Return the chain's head from the swarm, if available, and a note on that comparison."""
+    """Return the chain's head from the swarm, if available, and a note on that comparison.
+
+    Raises:
+        SwarmError: The swarm gives no usable answer.
+    """
     if configuration is None or offline:
-        why = "" if offline else ": no configuration was found, name it with -c"
-        return None, f"the end of the chain was not compared with the swarm{why}"
-    from bridge.errors import SwarmError
+        why = "" if offline else ": no configuration was found; name it with -c, or use `--offline`"
+        return None, f"{_NOT_COMPARED}{why}"
     from bridge.model.stored.audit_head import AUDIT, AuditHead
     from bridge.model.versions.names import state_config_name
     from bridge.servers.swarm import Swarm
 
     name = state_config_name(configuration.desired.instance)
-    try:
-        with closing(Swarm(configuration.settings.docker)) as swarm:
-            config = swarm.config(name) or {}
-    except SwarmError as error:
-        return None, f"the end of the chain was not compared with the swarm: {error}"
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        config = swarm.config(name) or {}
     labels = (config.get("Spec") or {}).get("Labels") or {}
     head = AuditHead.read(labels[AUDIT]) if AUDIT in labels else None
-    if head is None:
-        return None, "the swarm keeps no head of the chain to compare its end with"
+    if head is None or not head.seq:
+        return head, "the swarm keeps no head of the chain to compare its end with"
     return head, f"the end of the chain was compared with the swarm, which has record {head.seq}"
+
+
+_NOT_COMPARED = "the end of the chain was not compared with the swarm"
 
 
 def _public_key_check(name: str) -> Check:
@@ -386,11 +449,15 @@ _WITHOUT_VAULT = (
 
 
 def _transit_check(vault: Vault, key: TransitKey) -> Check:
+    from bridge.evidence.chain import Unverifiable
+
     def check(text: str, signature: str) -> str:
         try:
             valid = vault.transit.is_valid(key, text, signature)
         except VaultUnreachable as error:
             raise VaultUnreachable(error.message, hint=_WITHOUT_VAULT) from None
+        except VaultRefused as error:
+            raise Unverifiable(error.message, hint=error.hint) from None
         return "" if valid else "Vault says that it is not one of its key"
 
     return check

@@ -8,6 +8,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from bridge.evidence.log_files import is_compressed, open_log
+
 _MODE = 0o640
 _TAIL = 1 << 20
 
@@ -17,11 +19,16 @@ class AppendOnly:
 
     Args:
         path: Path of the file; its folder must exist.
+
+    Attributes:
+        has_unreadable_rotation: Whether ``tail`` met a rotated file that it could not read, so
+            that it cannot tell where the records end.
     """
 
     def __init__(self, path: str) -> None:
         self.path = path
         self._ends_mid_line = False
+        self.has_unreadable_rotation = False
 
     def append(self, line: bytes) -> None:
         """Append a line, and wait until it is on the disk.
@@ -65,32 +72,58 @@ class AppendOnly:
         Other lines are left out. If the file cannot be read, there are no records. If it was just
         rotated, the records are from the newest file whose name begins with its own.
         """
-        lines = _last_lines(Path(self.path))
+        lines: list[bytes] = []
+        with suppress(OSError):
+            lines = _last_lines(Path(self.path))
         if lines:
             self._ends_mid_line = bool(lines[-1])
-        return _records(lines) or _records(_last_lines(self._rotated()))
+        return _records(lines) or self._rotated_tail()
 
-    def _rotated(self) -> Path:
-        """Return the newest file whose name begins with that of the file, or the file itself."""
+    def _rotated_tail(self) -> list[dict[str, Any]]:
+        self.has_unreadable_rotation = False
+        tails: list[list[dict[str, Any]]] = []
+        for file in self._rotated_files():
+            try:
+                records = _records(_last_lines(file))
+            except OSError:
+                if tails:
+                    break
+                self.has_unreadable_rotation = True
+                return []
+            if records and "seq" in records[0]:  # a quiet period leaves an empty file
+                tails.append(records)
+            if len(tails) > 1:  # compression may have made the one before the newest younger
+                break
+        return max(tails, key=lambda tail: _position(tail[0]), default=[])
+
+    def _rotated_files(self) -> list[Path]:
+        """Return the other files whose names begin with that of the file, the newest first."""
         own = Path(self.path)
         with suppress(OSError):
             siblings = (path for path in own.parent.iterdir() if path.name.startswith(own.name))
-            modified = ((path.stat().st_mtime, path) for path in siblings if path.is_file())
-            return max(((at, path) for at, path in modified if path != own), default=(0.0, own))[1]
-        return own
+            files = (path for path in siblings if path != own and path.is_file())
+            return sorted(files, key=lambda path: path.stat().st_mtime, reverse=True)
+        return []
+
+
+def _position(record: dict[str, Any]) -> tuple[str, int]:
+    """Return a key that orders records, even if a new chain has begun between them."""
+    seq = record["seq"]
+    return str(record.get("at")), seq if isinstance(seq, int) else 0
 
 
 def _last_lines(file: Path) -> list[bytes]:
-    """Return the last lines of a file; none if it cannot be read.
+    """Return the last lines of a file. Raises ``OSError``.
 
     The very last one is empty, unless a write was interrupted.
     """
-    try:
-        with file.open("rb") as stream:
+    with open_log(file) as stream:
+        if not is_compressed(file):
             stream.seek(max(0, os.fstat(stream.fileno()).st_size - _TAIL))
-            return stream.read().split(b"\n")
-    except OSError:
-        return []
+        end = b""
+        while block := stream.read(_TAIL):
+            end = (end + block)[-_TAIL:]
+        return end.split(b"\n")
 
 
 def _records(lines: list[bytes]) -> list[dict[str, Any]]:

@@ -17,7 +17,8 @@ from bridge.errors import BridgeError
 from bridge.evidence.append_only import AppendOnly
 from bridge.evidence.chain import SIGNED, Record, canonical, hash_of, head_after, linked
 from bridge.evidence.drift import DriftRecorder
-from bridge.evidence.records import Author, Body, acts_of, asked
+from bridge.evidence.ends import stuck_leases
+from bridge.evidence.records import Author, Body, acts_of, asked, failed_revocation
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
@@ -112,6 +113,7 @@ class Auditor:
         self._unsigned_since: float | None = None
         self._signing_failed = ""
         self._sign_from = -inf
+        self._stuck_ids: set[str] = set()
 
     @property
     def blocked(self) -> str:
@@ -141,6 +143,7 @@ class Auditor:
             return plan
         if is_written(plan):
             self._introduce()
+        self._record_stuck_leases(plan, world)
         self._held = bool(self.blocked)
         return held_back(plan, self.blocked, self._clock()) if self._held else plan
 
@@ -197,6 +200,13 @@ class Auditor:
         yield from asked(self._author, before, world.swarm, self._clock(), since)
         yield from self._drift.look(before, world.swarm, since)
 
+    def _record_stuck_leases(self, plan: Plan, world: World) -> None:
+        self._stuck_ids.intersection_update(world.swarm.mirror_by_id)
+        for version, message in stuck_leases(plan, world):
+            if version.id not in self._stuck_ids:
+                self._stuck_ids.add(version.id)
+                self._record(failed_revocation(self._author, version, message, self._clock()))
+
     def _resume(self, head: AuditHead | None) -> None:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""
         self._written = head
@@ -209,7 +219,9 @@ class Auditor:
         self._unwritten.offered.append(swarm_head.hash)
         self._head = replace(own_head, trouble="", holds=False)
         if self._file:
-            self._compare_with_file(self._file.tail(), self._head, waited=bool(swarm_head.trouble))
+            tail = self._file.tail()
+            if tail or not self._file.has_unreadable_rotation:
+                self._compare_with_file(tail, self._head, waited=bool(swarm_head.trouble))
         self._unwritten.head = self._head
 
     def _compare_with_file(self, tail: Sequence[Record], head: AuditHead, *, waited: bool) -> None:

@@ -14,6 +14,7 @@ from typing import Any
 
 import rfc8785
 
+from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import START, AuditHead
 
@@ -124,18 +125,22 @@ class Verdict:
         faults: The signs of tampering, in the order of the records; empty if the chain is intact.
         notes: Harmless findings that are worth knowing.
         signed: Number of the last record that a verified signature covers; 0 if there is none.
+        unverified: The checks that could not be made, each with its cause. They are no sign of
+            tampering, but the evidence is not known to be whole.
     """
 
     records: tuple[Record, ...]
     faults: tuple[Fault, ...]
     notes: tuple[str, ...] = ()
     signed: int = 0
+    unverified: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
 class _Findings:
     faults: list[Fault] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    unverified: list[str] = field(default_factory=list)
     changed: set[int] = field(default_factory=set)
     """The ``id`` of each record with a wrong hash. Hashing is slow, so it is done once."""
 
@@ -146,8 +151,17 @@ class _Findings:
         self.faults.append(Fault(location, message))
 
 
+class Unverifiable(BridgeError):
+    """A signature can be found neither valid nor invalid."""
+
+    exit_code = Exit.UNREACHABLE
+
+
 Check = Callable[[str, str], str]
-"""Takes a hash and its signature; returns why the signature is invalid, or an empty string."""
+"""Takes a hash and its signature; returns why the signature is invalid, or an empty string.
+
+It may raise ``Unverifiable``.
+"""
 
 
 def verify(
@@ -156,6 +170,7 @@ def verify(
     *,
     partial: bool = False,
     check: Check | None = None,
+    key: str | None = None,
 ) -> Verdict:
     """Verify a chain of records.
 
@@ -172,6 +187,7 @@ def verify(
         head: The head in the swarm; None if it is not known.
         partial: Whether records before the first one may be missing, as in one of several files.
         check: Verifies a signature; None to verify none.
+        key: The transit key that ``check`` uses, as ``MOUNT/KEY``; None if that is not known.
     """
     findings = _Findings()
     lines = list(lines)
@@ -191,10 +207,14 @@ def verify(
     _check_head(chain, head, findings)
     if not placed and not findings.faults:
         findings.fault("the input", "it has no record, so nothing was verified")
-    signed = _check_signatures(chain, check, findings)
+    signed = _check_signatures(chain, check, key, findings)
     records = tuple(record for _, record in placed)
     return Verdict(
-        records=records, faults=tuple(findings.faults), notes=tuple(findings.notes), signed=signed
+        records=records,
+        faults=tuple(findings.faults),
+        notes=tuple(findings.notes),
+        signed=signed,
+        unverified=tuple(findings.unverified),
     )
 
 
@@ -314,26 +334,44 @@ def _check_head(
 
 
 def _check_signatures(
-    placed: Sequence[tuple[str, Record]], check: Check | None, findings: _Findings
+    placed: Sequence[tuple[str, Record]], check: Check | None, key: str | None, findings: _Findings
 ) -> int:
     """Verify the signatures; return the number of the last record that one covers."""
-    signed, count = 0, 0
-    for location, record in placed:
-        if record.get("act") != SIGNED:
+    signatures = [(location, record) for location, record in placed if record.get("act") == SIGNED]
+    if check is None:
+        if signatures:
+            findings.notes.append(f"{len(signatures)} signatures were not verified")
+        return 0
+    signed = 0
+    unverifiable: dict[str, list[int]] = {}
+    for location, record in signatures:
+        try:
+            problem = _signature_problem(record, check, key)
+        except Unverifiable as error:
+            unverifiable.setdefault(str(error), []).append(record["seq"])
             continue
-        count += 1
-        if check is None:
-            continue
-        problem = check(str(record.get("previous")), str(record.get("signature", "")))
         if problem:
             findings.fault(
                 location, f"the signature of record {record['seq']} is not valid: {problem}"
             )
         else:
             signed = record["seq"]
-    if count and check is None:
-        findings.notes.append(f"{count} signatures were not verified")
+    for cause, numbers in unverifiable.items():
+        which = f"the signature of record {numbers[0]} is"
+        if len(numbers) > 1:
+            which = f"{len(numbers)} signatures, of records {numbers[0]} to {numbers[-1]}, are"
+        findings.unverified.append(f"{which} unverifiable: {cause}")
     return signed
+
+
+def _signature_problem(record: Record, check: Check, key: str | None) -> str:
+    problem = check(str(record.get("previous")), str(record.get("signature", "")))
+    if problem and key is not None and record.get("key", key) != key:
+        raise Unverifiable(
+            f"the key was {record['key']}, and `audit.transit` now names {key}",
+            hint="give the public keys of both with `--public-key`",
+        )
+    return problem
 
 
 Placed = tuple[str, Mapping[str, Any]]

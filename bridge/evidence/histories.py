@@ -11,6 +11,7 @@ from functools import cached_property
 from bridge.evidence.chain import Record
 from bridge.evidence.overlap import in_use_after, windows_of
 from bridge.evidence.reader import moment_of
+from bridge.evidence.validity import Validities, Validity, is_failed_revocation
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import grouped
@@ -43,6 +44,9 @@ class Rotation:
         content_created: When its content was first written, if a record dates that.
         oldest_file: The file that has this date; None for a secret without ``files``.
         unchanged: Whether services already had content this recent, so that it is no rotation.
+        first: Whether the records show no version that it replaces, so that it is no rotation.
+        issued: Whether the bridge had Vault issue it.
+        unrevoked: The credentials that it replaces whose revocation failed or is not confirmed.
     """
 
     name: str
@@ -63,6 +67,9 @@ class Rotation:
     content_created: float | None = None
     oldest_file: str | None = None
     unchanged: bool = False
+    first: bool = False
+    issued: bool = False
+    unrevoked: list[Validity] = field(default_factory=list)
 
     def take(self, record: Record, at: float) -> None:
         """Add a record that belongs to this rotation."""
@@ -72,6 +79,8 @@ class Rotation:
         self.asked_by = self.asked_by or asked_by
         self._take_origin(record, at)
         self._take_content(record)
+        if is_failed_revocation(record):
+            return  # it is no failure of this version's rollout; see ``Validity``
         if record.get("outcome") in {"failed", "refused", "unknown"}:
             self.failures.append((at, service, str(record.get("message", ""))))
         elif act in _SETBACKS and asked_by.get("kind") == "operator":
@@ -85,6 +94,7 @@ class Rotation:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
             self.created = known_moment(str(record.get("created", "")))
+        self.issued = self.issued or act == Event.MINTED
         if act == Event.MINTED and done:
             self.created = at
         if act == Event.ADOPTED:
@@ -114,6 +124,16 @@ class Rotation:
         if self.began is None and self.good is not None and self.formers:
             return self.rolled
         return self.began
+
+    @property
+    def is_rotation(self) -> bool:
+        """Whether it brings new content in place of another version's."""
+        return not (self.first or self.unchanged)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether it is good everywhere, and no credential before it outlives its revocation."""
+        return self.good is not None and not any(v.outlives_revocation for v in self.unrevoked)
 
     @property
     def failed(self) -> bool:
@@ -171,6 +191,7 @@ class History:
         in_use: The versions that services have at the end, as far as the records show that.
         unused: Since when no service has any version; None if one has, or if that is not known.
         forgotten: Since when the bridge keeps no version, by an operator's `forget`; else None.
+        unrevoked: The credentials whose revocation failed or is not confirmed.
     """
 
     secret: str
@@ -182,6 +203,7 @@ class History:
     in_use: frozenset[int] = frozenset()
     unused: float | None = None
     forgotten: float | None = None
+    unrevoked: tuple[Validity, ...] = ()
 
     def age_before(self, number: int) -> float | None:
         """Return how old the content in use had become when the next one was good everywhere.
@@ -290,10 +312,15 @@ def _history(secret: str, records: Sequence[Record]) -> History:
         if name not in rotations:
             rotations[name] = Rotation(name=name, secret=secret, version=number)
         rotations[name].take(record, at)
+    validities = Validities(records)
+    windows = windows_of(records, validities)
+    _mark_first(tuple(rotations.values()), records)
+    _add_unrevoked(rotations, windows, validities)
     return History(
         secret=secret,
         rotations=tuple(rotations.values()),
-        windows=windows_of(records),
+        windows=windows,
+        unrevoked=tuple(filter(_is_unrevoked, validities)),
         unused=_unused_since(records),
         forgotten=_forgotten_since(records),
         commands=tuple(commands.values()),
@@ -301,6 +328,43 @@ def _history(secret: str, records: Sequence[Record]) -> History:
         moves=tuple(moves),
         in_use=in_use_after(records),
     )
+
+
+def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> None:
+    """Mark the versions with which the bridge began: at first, and after each `forget`."""
+    by_name = {rotation.name: rotation for rotation in rotations}
+    has_version = any(rotation.began is None for rotation in rotations)  # adopted, or older
+    created = set[str]()
+    for record in records:
+        rotation = by_name.get(str(record.get("rotation")))
+        if _is_forget(record):
+            has_version = False
+        elif rotation and record.get("act") in _CREATIONS and rotation.name not in created:
+            created.add(rotation.name)
+            has_predecessor = bool(rotation.formers) or (rotation.issued and rotation.version > 1)
+            rotation.first = not (has_version or has_predecessor or rotation.adopted)
+            has_version = has_version or record.get("outcome") == "done" or not rotation.failed
+
+
+def _add_unrevoked(
+    rotations: Mapping[str, Rotation], windows: Iterable[Window], validities: Validities
+) -> None:
+    """Give each rotation the credentials that it replaces, and that were not revoked in order."""
+    left = grouped((window.rotation, number) for window in windows for number in window.left)
+    for name, rotation in rotations.items():
+        replaced = {*rotation.formers, *left.get(name, ())} - {rotation.version}
+        if not replaced and rotation.issued:
+            replaced = {rotation.version - 1}  # no service had it
+        formers = (validities.of(number, rotation.start or 0.0) for number in sorted(replaced))
+        rotation.unrevoked = list(filter(_is_unrevoked, formers))
+
+
+def _is_unrevoked(validity: Validity) -> bool:
+    return bool(validity.failures) or validity.outlives_revocation
+
+
+def _is_forget(record: Record) -> bool:
+    return record.get("act") == Event.WISH_DONE and _asked_by(record).get("command") == Do.FORGET
 
 
 def _unused_since(records: Iterable[Record]) -> float | None:
@@ -318,10 +382,9 @@ def _forgotten_since(records: Iterable[Record]) -> float | None:
     """Return since when the bridge keeps no version of a secret; None if it may have some."""
     since: float | None = None
     for record in records:
-        act = record.get("act")
-        if act == Event.WISH_DONE and _asked_by(record).get("command") == Do.FORGET:
+        if _is_forget(record):
             since = moment_of(record)
-        elif act in _CREATIONS:
+        elif record.get("act") in _CREATIONS:
             since = None
     return since
 

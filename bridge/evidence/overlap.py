@@ -7,39 +7,34 @@ it.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right, insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from math import inf
 
 from bridge.evidence.chain import Record
 from bridge.evidence.reader import moment_of, task_rows
-from bridge.model.reasons import Reason
+from bridge.evidence.validity import Validities
 from bridge.model.reporting.events import Event
 from bridge.model.versions.overlap import Step, Window, windows
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
-_INVALIDATIONS = frozenset((Event.CREDENTIAL_ENDED, Event.LEASE_REVOKED, Event.CERTIFICATE_REVOKED))
 _OUT_OF_USE = frozenset((Event.UNUSED, Event.PRUNED))
 
 
-def windows_of(records: Sequence[Record]) -> tuple[Window, ...]:
+def windows_of(
+    records: Sequence[Record], validities: Validities | None = None
+) -> tuple[Window, ...]:
     """Return the periods in which services had several versions, from the records of one secret.
 
-    For a leased credential, a period lasts until the former one was seen to be invalid, or until
+    For a leased credential, a period is open until the former one was seen to be invalid, or until
     services have it again.
     """
-    done = [(at, r) for r in records if r.get("outcome") == "done" and (at := moment_of(r))]
-    invalid_at: dict[object, list[float]] = {}
-    for at, record in sorted(done, key=lambda entry: entry[0]):
-        if record.get("act") in _INVALIDATIONS:
-            invalid_at.setdefault(record.get("version"), []).append(at)
-    periods = [*windows(_steps(done))]
-    later = [*(window.begin for window in periods[1:]), inf]
-    return tuple(
-        _until_invalid(w, invalid_at, limit) for w, limit in zip(periods, later, strict=False)
-    )
+    validities = validities or Validities(records)
+    done = [(at, record) for record in _carried_out(records) if (at := moment_of(record))]
+    steps = list(_steps(done, validities))
+    returns = _returns(steps)
+    return tuple(_until_invalid(window, validities, returns) for window in windows(steps))
 
 
 def in_use_after(records: Iterable[Record]) -> frozenset[int]:
@@ -47,6 +42,22 @@ def in_use_after(records: Iterable[Record]) -> frozenset[int]:
     done = [(0.0, record) for record in records if record.get("outcome") == "done"]
     last = deque(_in_use(done), maxlen=1)
     return last[0][2] if last else frozenset()
+
+
+def _carried_out(records: Sequence[Record]) -> list[Record]:
+    """Return the records of what was done, and of updates that took effect without an answer."""
+    kept: list[Record] = []
+    arrivals = set[tuple[str, str]]()
+    for record in reversed(records):
+        act, outcome = record.get("act"), record.get("outcome")
+        move = str(record.get("service")), str(record.get("version"))
+        if act == Event.CONVERGED:
+            arrivals.add(move)
+        if outcome == "done" or (outcome == "unknown" and act in _MOVES and move in arrivals):
+            kept.append(record)
+            if act in _MOVES:
+                arrivals.discard(move)
+    return kept[::-1]
 
 
 def _in_use(
@@ -62,15 +73,18 @@ def _in_use(
         yield at, record, frozenset[int]().union(*held.values())
 
 
-def _steps(done: Sequence[tuple[float, Record]]) -> Iterator[Step]:
-    invalid = set[object]()
+def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iterator[Step]:
+    before = frozenset[int]()
     for at, record, used in _in_use(done):
-        if record.get("act") in _INVALIDATIONS:
-            invalid.add(record.get("version"))  # perhaps while services still had it
-        elif record.get("act") == Event.MINTED and record.get("reason") == Reason.LEASE_VANISHED:
-            invalid |= used  # somebody revoked it in Vault
+        # A credential may end while services still have it.
+        ends = ((number, validities.of(number, at).ended) for number in used | before)
+        invalid = {number for number, ended in ends if ended is not None and ended <= at}
         version = record.get("version") if record.get("act") == Event.ROLLING else None
         rotation = str(record.get("rotation", ""))
+        if record.get("act") == Event.CONVERGED and not used <= before:
+            # A crash has lost the record of the update, so the overlap shows only now.
+            yield Step(at, (used | before) - invalid, rotation)
+        before = used
         yield Step(at, used - invalid, rotation, version if isinstance(version, int) else None)
 
 
@@ -118,14 +132,35 @@ def _task_versions(record: Record) -> set[int]:
     return {version for version in versions if isinstance(version, int)}
 
 
+def _returns(steps: Iterable[Step]) -> dict[int, list[float]]:
+    """Return the times at which each version came into use."""
+    times: dict[int, list[float]] = {}
+    before = frozenset[int]()
+    for step in steps:
+        for number in step.versions - before:
+            insort(times.setdefault(number, []), step.at)
+        before = step.versions
+    return times
+
+
 def _until_invalid(
-    window: Window, invalid_at: Mapping[object, list[float]], limit: float
+    window: Window, validities: Validities, returns: Mapping[int, list[float]]
 ) -> Window:
+    """Extend a period until each credential that services left has ended, or is in use again."""
     if window.end is None:
         return window
-    after: list[float] = []
-    for version in window.left:
-        times = invalid_at.get(version, [])
-        first = bisect_right(times, window.end)
-        after += times[first : first + 1]
-    return replace(window, end=min(*after, limit) if after else window.end)
+    end = window.end
+    for number in window.left:
+        validity = validities.of(number, window.end)
+        if not validities.has_end(validity):
+            continue
+        times = returns.get(number, [])
+        # Times are whole seconds, so a return may have that of the end, but not of the start.
+        first = max(bisect_left(times, window.end), bisect_right(times, window.begin))
+        later = times[first : first + 1]
+        if validity.ended is not None:
+            later.append(validity.ended)
+        if not later:
+            return replace(window, end=None)
+        end = max(end, min(later))
+    return replace(window, end=end)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from bridge.errors import BridgeError, Exit
+from bridge.evidence.chain import Unverifiable
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
@@ -33,17 +35,41 @@ def checks_with(content: bytes, name: str) -> Callable[[str, str], str]:
     Raises:
         BadPublicKey: There is no key.
     """
-    keys = _keys(content, name)
+    keys, versions = _keys(content, name), _versions(content)
 
     def check(text: str, signature: str) -> str:
         try:
             raw = base64.b64decode(signature.rsplit(":", 1)[-1], validate=True)
         except ValueError:
             return "it is no signature of Vault"
-        valid = any(_is_valid(key, raw, text.encode()) for key in keys)
-        return "" if valid else "it is not one of this key for this chain"
+        if any(_is_valid(key, raw, text.encode()) for key in keys):
+            return ""
+        _require_version(signature, versions, name)
+        return "it is not one of this key for this chain"
 
     return check
+
+
+def _versions(content: bytes) -> list[int]:
+    """Return the key versions in an answer of Vault; none for other content, which has none."""
+    try:
+        return [int(version) for version in json.loads(content)["data"]["keys"]]
+    except (ValueError, KeyError, TypeError):
+        return []
+
+
+def _require_version(signature: str, versions: list[int], name: str) -> None:
+    """Raise ``Unverifiable`` if the file lacks the key version that a signature names."""
+    match = re.match(r"\w+:v([1-9]\d{0,8}):", signature)
+    if match is None or not versions or int(match[1]) in versions:
+        return
+    missing = f"{name} lacks version {match[1]} of the key"
+    if int(match[1]) > max(versions):
+        raise Unverifiable(f"{missing}, which is newer", hint="export the key again")
+    raise Unverifiable(
+        f"{missing}, since Vault exports none below `min_decryption_version`",
+        hint="use an export from before that was raised",
+    )
 
 
 def _keys(content: bytes, name: str) -> list[PublicKeyTypes]:

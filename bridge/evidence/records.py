@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from bridge.evidence.ends import end_fields
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -102,7 +103,7 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
     reason = outcome.verdict.reason if outcome.verdict else action.reason
     for fact in facts_of(action, author.instance, world.swarm):
         versions = world.swarm.mirrors_of(author.instance, fact.secret)
-        yield author.body(
+        body = author.body(
             at,
             str(event),
             outcome=str(outcome.result),
@@ -120,6 +121,7 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
             approved_by=_approved_by(fact, versions, world) if event == Event.ROLLING else None,
             tasks=tasks_of(fact.service, versions, world.swarm) if _lists_tasks(action) else None,
         )
+        yield body | end_fields(action, author.instance, world) if done else body
         if outcome.set_aside:
             yield author.body(
                 at,
@@ -130,6 +132,22 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
                 asked_by={"kind": "bridge"},
                 **fact.fields,
             )
+
+
+def failed_revocation(author: Author, version: SecretVersion, message: str, at: float) -> Body:
+    """Return the record body for a lease that Vault fails to revoke."""
+    return author.body(
+        at,
+        str(Event.LEASE_REVOKED),
+        outcome=str(Result.FAILED),
+        reason=str(Reason.REVOCATION_FAILED),
+        message=message,
+        secret=version.secret,
+        version=version.identity.version,
+        rotation=version.rotation,
+        docker_secret=version.docker_name,
+        asked_by=by_wish(version.end_asked) if version.end_asked else {"kind": "bridge"},
+    )
 
 
 def _lists_tasks(action: Action) -> bool:

@@ -10,6 +10,7 @@ from bridge.encode import csv_text, markdown, markdown_code
 from bridge.evidence.chain import Record, Verdict
 from bridge.evidence.histories import History, Rotation, histories_of
 from bridge.evidence.reader import RecordFilter
+from bridge.evidence.validity import Validity
 from bridge.model.text.times import duration_text, known_moment, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Window
@@ -154,9 +155,12 @@ def _page(report: Report) -> Iterator[str]:
         yield f"**No.** {len(verdict.faults)} faults:"
         yield ""
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
+    elif verdict.unverified:
+        yield f"**Not verified.** The {len(verdict.records)} records show no fault, but:"
     else:
         yield f"Yes: {len(verdict.records)} records follow one another without a gap."
     yield ""
+    yield from (f"- **Not verified:** {markdown(gap)}" for gap in verdict.unverified)
     yield from (f"- {markdown(note)}" for note in (*report.checked, *verdict.notes))
     yield from _secret_sections(report, histories, in_period)
     yield ""
@@ -164,6 +168,7 @@ def _page(report: Report) -> Iterator[str]:
     yield ""
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
+        " That a former KV value was revoked: its `both valid` ends when the last service left it."
         " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
         " of their accounts on the machine where they ran the command, or names they declared."
         " Renewals of leases are in the log, and not here."
@@ -175,22 +180,34 @@ def _summary(report: Report, histories: Sequence[History], in_period: set[str]) 
     with_rotations = [history for history in histories if history.rotations]
     counted = {h.secret: _counted(h, in_period, report) for h in with_rotations}
     versions = [rotation for secret_rotations in counted.values() for rotation in secret_rotations]
-    rotations = [rotation for rotation in versions if not rotation.unchanged]
+    rotations = [rotation for rotation in versions if rotation.is_rotation]
     outcomes = Counter(map(_result, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     secrets = counted.keys() | report.limits.keys()
-    whole = "**not whole**, so the figures below are not reliable"
     yield from ("", "## Summary", "")
-    yield f"- Evidence: {whole if report.verdict.faults else 'whole'}."
+    yield f"- Evidence: {_wholeness(report.verdict)}."
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
-    if unchanged := len(versions) - len(rotations):
+    if first := sum(rotation.first for rotation in versions):
+        yield f"- First versions, which are no rotations: {first}."
+    if unchanged := len(versions) - len(rotations) - first:
         yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
-    rotated = {rotation.secret for rotation in rotations if rotation.good is not None}
+    rotated = {rotation.secret for rotation in rotations if rotation.is_complete}
     yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
+    unrevoked = {h.secret for h in histories if any(v.outlives_revocation for v in h.unrevoked)}
+    if unrevoked:
+        yield f"- **A credential that was to be revoked may still be valid:** {_names(unrevoked)}."
     yield from _against_policy(report, with_rotations, secrets)
+
+
+def _wholeness(verdict: Verdict) -> str:
+    if verdict.faults:
+        return "**not whole**, so the figures below are not reliable"
+    if verdict.unverified:
+        return "**not verified**, so the figures below may be incomplete"
+    return "whole"
 
 
 def _against_policy(
@@ -281,6 +298,8 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
         if rotation.start is None:
             origin = "was adopted" if rotation.adopted else "is older than these records"
             yield from ("", f"Version {rotation.version} {origin}, and is not counted.")
+        elif rotation.first:
+            yield from ("", f"Version {rotation.version} is the first one, and is not counted.")
     if len(rows) > count:
         yield from ("", f"The table also has {len(rows) - count} that began before the period.")
     if rows:
@@ -303,12 +322,17 @@ def _secret_section(history: History, in_period: set[str], report: Report) -> It
         yield f"| {' | '.join(cells)} |"
     yield from _commands(history, report.wanted.since)
     yield from _listed("Changes without the bridge:", _moves(history, report.wanted.since))
-    yield from _listed("Failures, and how they ended:", _failures(history, shown))
+    failures = (*_failures(history, shown), *_failed_revocations(history, report.wanted.since))
+    yield from _listed("Failures, and how they ended:", sorted(failures, key=_leading_time))
+
+
+def _leading_time(line: str) -> str:
+    return line.partition(" ")[0]
 
 
 def _totals(counted: Sequence[Rotation]) -> str:
-    unchanged = sum(rotation.unchanged for rotation in counted)
-    text = f"{len(counted) - unchanged} rotations"
+    unchanged = sum(rotation.unchanged and not rotation.first for rotation in counted)
+    text = f"{sum(rotation.is_rotation for rotation in counted)} rotations"
     return f"{text}, and {unchanged} versions with unchanged content" if unchanged else text
 
 
@@ -364,6 +388,24 @@ def _failures(history: History, shown: Sequence[tuple[int, Rotation]]) -> Iterat
             yield f"{timestamp(at)} {name}{on_service}: {markdown(message)} ({resolution})"
 
 
+def _failed_revocations(history: History, since: float | None) -> Iterator[str]:
+    """Yield the failed revocations of the credentials that lasted into the period."""
+    for validity in history.unrevoked:
+        if validity.ended is not None and validity.ended < (since or 0):
+            continue
+        name = markdown_code(validity.rotation)
+        unconfirmed = (validity.revoked or 0.0, "its revocation is not confirmed")
+        for at, message in validity.failures or [unconfirmed]:
+            yield f"{timestamp(at)} {name}: {markdown(message)} ({_end_of(validity)})"
+
+
+def _end_of(validity: Validity) -> str:
+    if validity.ended is None:
+        return "not ended yet: it may still be valid"
+    # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.
+    return f"gone from Vault since {_time(validity.ended)}"
+
+
 def _resolution(history: History, number: int, service: str, at: float) -> str:
     """Describe how a failure was resolved: by a good version, or else by a rollback.
 
@@ -410,17 +452,22 @@ def _span(seconds: float) -> str:
 def _outcome(rotation: Rotation) -> str:
     """Describe a rotation's outcome: good or failed, followed by any operator's intervention."""
     after = ", after failures" if rotation.good is not None and rotation.failed_first else ""
+    if rotation.is_complete and rotation.unrevoked:
+        after += ", after a failed revocation"
     result = _result(rotation)
     if rotation.unchanged:
         # Only a rotation can be good; any other result of its rollout still matters.
-        rollout = "" if rotation.good is not None else f", {result}"
+        rollout = "" if rotation.is_complete else f", {result}"
         result = f"unchanged since {_content_date(rotation)}{rollout}"
     return f"{result}{after}{_by_operator(rotation)}"
 
 
 def _result(rotation: Rotation) -> str:
-    if rotation.good is not None:
+    if rotation.is_complete:
         return "good"
+    if rotation.good is not None:
+        has_failed = any(v.failures and v.outlives_revocation for v in rotation.unrevoked)
+        return "revocation failed" if has_failed else "revocation not confirmed"
     if rotation.failed:
         return "failed"
     return "not good on every service" if rotation.rolled else "not rolled out"

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import base64
 
-from bridge.errors import VaultUnreachable
+from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import TransitKey
+from bridge.model.reasons import Reason
+from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import Session, data_of, updating
+
+_MALFORMED = r"invalid (base64 )?signature|supplied signature"
+"""Vault's refusals of a signature that this key cannot have made."""
 
 
 class Transit:
@@ -30,11 +35,21 @@ class Transit:
 
     def is_valid(self, key: TransitKey, text: str, signature: str) -> bool:
         """Return whether a signature of a text was made with this key."""
-        with updating():
-            answer = self._api.verify_signed_data(
-                key.key, _base64(text), signature, mount_point=key.mount
-            )
-        return bool(data_of(answer).get("valid"))
+        with updating(ignore=_MALFORMED):
+            try:
+                answer = self._api.verify_signed_data(
+                    key.key, _base64(text), signature, mount_point=key.mount
+                )
+            except HttpError as error:
+                if "disallowed by policy (too old)" not in error.text:
+                    raise
+                raise VaultRefused(
+                    Reason.VAULT_REFUSED,
+                    f"the key version is below `min_decryption_version` of {key.mount}/{key.key}",
+                    hint="give `--public-key` an export from before that was raised, or lower it",
+                ) from None
+            return bool(data_of(answer).get("valid"))
+        return False
 
 
 def _base64(text: str) -> str:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import gzip
 import json
+import lzma
 import os
 from collections.abc import Mapping
 from dataclasses import replace
@@ -531,3 +533,33 @@ def test_a_start_after_the_file_was_rotated_is_no_gap(scene: _Scene, *, left: bo
     verdict = verify(lines, scene.head)
     assert (verdict.faults, verdict.notes) == ((), ())
     assert [r["seq"] for r in verdict.records] == [1, 2, 3, 4, 5]
+
+
+@pytest.mark.parametrize(
+    ("suffix", "compress"), [(".gz", gzip.compress), (".xz", lzma.compress), (".zst", bytes)]
+)
+def test_a_start_after_the_file_was_compressed_is_no_gap(
+    scene: _Scene, suffix: str, compress: Any
+) -> None:
+    """A second rotation without any new record has left an empty file, too."""
+    scene.cycle(CREATE)
+    rotated = scene.file.with_name(f"{scene.file.name}.2{suffix}")
+    rotated.write_bytes(compress(scene.file.read_bytes()))
+    os.utime(rotated, (NOW - 9, NOW - 9))
+    scene.file.write_text("")
+    empty = scene.file.with_name(f"{scene.file.name}.1.gz")
+    empty.write_bytes(gzip.compress(b""))
+    os.utime(empty, (NOW, NOW))
+    scene.auditor = scene.make()
+    scene.cycle()
+    assert scene.events() == []
+
+
+def test_a_compressed_file_that_was_cut_is_a_gap(scene: _Scene) -> None:
+    scene.cycle(CREATE)
+    first = scene.file.read_bytes().splitlines(keepends=True)[0]
+    scene.file.with_name(f"{scene.file.name}.1.gz").write_bytes(gzip.compress(first))
+    scene.file.unlink()
+    scene.auditor = scene.make()
+    scene.cycle()
+    assert scene.events() == ["audit_gap"]

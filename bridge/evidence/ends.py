@@ -1,0 +1,72 @@
+"""Gives the records what the bridge has seen of the end of credentials. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.model.cycle.actions import Action, Annotate, MintGeneration
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import Gone
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Life
+
+
+def end_fields(action: Action, instance: str, world: World) -> dict[str, object]:
+    """Return the fields on validity for the record of an action that was carried out."""
+    if isinstance(action, MintGeneration):
+        versions = world.swarm.mirrors_of(instance, action.secret)
+        invalid = sorted(v.identity.version for v in versions if _is_invalid(v, action, world))
+        # Without the field, a reader takes this reason for the end of the previous generation.
+        return {"invalid": invalid} if invalid or action.reason == Reason.LEASE_VANISHED else {}
+    if isinstance(action, Annotate) and action.reason == Reason.CREDENTIAL_ENDED:
+        version = world.swarm.mirror_by_id.get(action.secret_id)
+        if version and _is_given_up(version, world):
+            return {"unconfirmed": True}
+    return {}
+
+
+def _is_invalid(version: SecretVersion, issue: MintGeneration, world: World) -> bool:
+    """Return whether a credential that is not marked as ended is known not to work."""
+    leased = version.leased
+    if leased is None or leased.ended:
+        return False
+    if issue.role and (version.identity.source, leased.role) == (issue.source, issue.role):
+        return True  # a static role has one password
+    # A certificate of a revoked issuer is dead too, but only some clients refuse it.
+    if (leased.dead and not leased.serial) or version.id in world.refused_logins:
+        return True
+    lookup = world.vault.generations.get(version.id)
+    return lookup is not None and isinstance(lookup.lease, Gone)
+
+
+def _is_given_up(version: SecretVersion, world: World) -> bool:
+    """Return whether a credential is marked as ended although it may be valid.
+
+    That is one which another secret has taken over, or a lease that is not the bridge's.
+    """
+    swarm = world.swarm
+    lookup = world.vault.generations.get(version.id)
+    if lookup and isinstance(lookup.lease, Gone):
+        return False
+    own = swarm.mirrors_of(version.instance, version.secret)
+    if any(other.id != version.id and set(other.ties) & set(version.ties) for other in own):
+        return False  # it is the credential of the later version, whose records show its end
+    has_lease = version.leased is not None and bool(version.leased.lease)
+    return has_lease or swarm.is_shared(version.id)
+
+
+def stuck_leases(plan: Plan, world: World) -> Iterator[tuple[SecretVersion, str]]:
+    """Yield each version whose lease Vault fails to revoke, with the message.
+
+    No action fails then: Vault has accepted the request, and tries by itself.
+    """
+    for hold in plan.holds:
+        version = world.swarm.mirror_by_id.get(hold.version_id)
+        if hold.reason != Reason.REVOCATION_FAILED or version is None:
+            continue
+        lookup = world.vault.generations.get(version.id)
+        lease = lookup.lease if lookup else None
+        if isinstance(lease, Life) and (lease.failed or lease.ends <= world.swarm.as_of):
+            yield version, hold.message

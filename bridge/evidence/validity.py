@@ -1,0 +1,157 @@
+"""Finds in the records of one secret when each credential was seen to end. Pure.
+
+A request to revoke proves nothing: Vault accepts it, and may then fail to drop the user.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from bridge.evidence.chain import Record
+from bridge.evidence.reader import moment_of
+from bridge.model.reasons import Reason
+from bridge.model.reporting.events import Event
+
+FIRST_TRY = 5.0
+"""Seconds within which a confirmed end is that of Vault's first try; the second comes after 10."""
+
+_CREATIONS = frozenset((Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED))
+_REVOCATIONS = frozenset(
+    (
+        Event.LEASE_SHORTENED,
+        Event.LEASE_REVOKED,
+        Event.CERTIFICATE_REVOKED,
+        Event.STATIC_ROLE_ROTATED,
+    )
+)
+_ENDS = frozenset(
+    (
+        Event.CERTIFICATE_REVOKED,
+        Event.STATIC_ROLE_ROTATED,
+        Event.CUSTODY_REVOKED,  # it follows a lookup that found no lease
+        Event.CREDENTIAL_ENDED,
+    )
+)
+_OF_CREDENTIALS = _REVOCATIONS | _ENDS | {Event.MINTED, Event.CUSTODY_PERMANENT, Event.RETIRING}
+
+
+def is_failed_revocation(record: Record) -> bool:
+    """Return whether a record says that a credential was to end, and may not have."""
+    return record.get("act") in _REVOCATIONS and record.get("outcome") != "done"
+
+
+@dataclass(kw_only=True, slots=True)
+class Validity:
+    """The validity of one version. Times are seconds since the epoch.
+
+    Attributes:
+        rotation: Name of its rotation; empty if the records have none.
+        since: The time of its first record.
+        has_end: Whether it is a credential whose end the bridge looks up, unlike a KV value; None
+            if the records do not say.
+        ended: When it was seen to be invalid; None if it was not.
+        revoked: When Vault first accepted a request to revoke its lease.
+        failures: The time and message of each failure to revoke it.
+        untracked: Whether the bridge has stopped looking it up without seeing its end.
+    """
+
+    version: int
+    rotation: str = ""
+    since: float
+    has_end: bool | None = None
+    ended: float | None = None
+    revoked: float | None = None
+    failures: list[tuple[float, str]] = field(default_factory=list)
+    untracked: bool = False
+
+    @property
+    def outlives_revocation(self) -> bool:
+        """Whether it was to be revoked, and was not seen to end."""
+        return self.ended is None and (self.revoked is not None or bool(self.failures))
+
+    def take(self, record: Record, at: float) -> None:
+        """Add a record about this version."""
+        act = record.get("act")
+        if act in _OF_CREDENTIALS:
+            self.has_end = True
+        if is_failed_revocation(record):
+            self._take_failure(str(record.get("message", "")), at)
+        elif record.get("outcome") == "done":
+            self._take_success(record, at)
+
+    def _take_failure(self, message: str, at: float) -> None:
+        self.ended = None  # Vault still has it, whatever was assumed before
+        if all(message != earlier for _, earlier in self.failures):  # each leader repeats it
+            self.failures.append((at, message))
+
+    def _take_success(self, record: Record, at: float) -> None:
+        act = record.get("act")
+        if record.get("unconfirmed"):
+            self.untracked = True
+        elif act in _ENDS or (act == Event.PRUNED and not self.untracked):
+            self.end(at)  # no credential is pruned before its end, whose record a crash may lose
+        elif act == Event.LEASE_REVOKED and self.revoked is None:
+            self.revoked = at
+        elif act in (Event.MIRRORED, Event.UNUSED) and self.has_end is None:
+            self.has_end = False
+
+    def end(self, at: float) -> None:
+        """Note that it was seen to be invalid."""
+        if self.ended is not None:
+            return
+        at_once = self.revoked is not None and at <= self.revoked + FIRST_TRY
+        self.ended = self.revoked if at_once and not self.failures else at
+
+
+class Validities:
+    """The validity of each version of one secret. A path that is created again repeats numbers."""
+
+    def __init__(self, records: Iterable[Record]) -> None:
+        self._by_number: dict[int, list[Validity]] = {}
+        self._issues: bool | None = None
+        for record in records:
+            at, number = moment_of(record), record.get("version")
+            if at is not None and isinstance(number, int):
+                self._take(record, number, at)
+
+    def __iter__(self) -> Iterator[Validity]:
+        return (validity for same in self._by_number.values() for validity in same)
+
+    def of(self, number: int, at: float) -> Validity:
+        """Return the validity of the version that had a number at a time."""
+        same = self._by_number.get(number) or [Validity(version=number, since=at)]
+        return same[max(0, bisect_right(same, at, key=lambda validity: validity.since) - 1)]
+
+    def has_end(self, validity: Validity) -> bool:
+        """Return whether a version's end can be seen; one before the records is like the first."""
+        return bool(self._issues if validity.has_end is None else validity.has_end)
+
+    def _take(self, record: Record, number: int, at: float) -> None:
+        act, rotation = record.get("act"), str(record.get("rotation", ""))
+        is_created = act in _CREATIONS and record.get("outcome") == "done"
+        known = self._by_number.get(number)
+        if is_created and known and known[-1].rotation not in ("", rotation):
+            known.append(Validity(version=number, since=at))
+        validity = self._latest(number, at)
+        if is_created or act in _OF_CREDENTIALS:
+            validity.rotation = rotation
+        validity.take(record, at)
+        if is_created and self._issues is None:
+            self._issues = act == Event.MINTED
+        if is_created and act == Event.MINTED:
+            for lost in _lost_before(record, number):
+                self._latest(lost, at).end(at)
+
+    def _latest(self, number: int, at: float) -> Validity:
+        return self._by_number.setdefault(number, [Validity(version=number, since=at)])[-1]
+
+
+def _lost_before(minted: Record, number: int) -> list[int]:
+    """Return the versions that were invalid when a generation was issued."""
+    invalid = minted.get("invalid")
+    if isinstance(invalid, list):
+        return [version for version in invalid if isinstance(version, int)]
+    # Earlier releases only give the reason for the new generation.
+    return [number - 1] if minted.get("reason") == Reason.LEASE_VANISHED else []
