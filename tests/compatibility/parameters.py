@@ -60,7 +60,13 @@ def _has_own_signature(value):
 
 def _parameters(value):
     if inspect.isclass(value) and issubclass(value, BaseModel):
-        value.model_rebuild()  # until a deferred model is built, its signature is `(**data)`
+        # The signature of a deferred model is `(**data)` until something has built it.
+        return [
+            Parameter(name, Parameter.KEYWORD_ONLY)
+            if field.is_required()
+            else Parameter(name, Parameter.KEYWORD_ONLY, default=...)
+            for name, field in value.model_fields.items()
+        ]
     return list(inspect.signature(value).parameters.values())
 
 
