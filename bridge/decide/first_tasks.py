@@ -2,7 +2,8 @@
 
 Such tasks often start together with their database, so their crashes prove little. The version
 therefore becomes a suspect: the service is rolled back at once, and tries the version alone when it
-is healthy. That try is an ordinary rollout, and gets the verdict.
+is healthy. That try is an ordinary rollout, and gets the verdict. A job is judged only where
+no server has the secret.
 """
 
 from __future__ import annotations
@@ -14,43 +15,65 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.target import Target
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING
-from bridge.model.text.times import timestamp
+from bridge.model.swarm.task_history import CRASHES, EXITS, TaskOutcome
+from bridge.model.text.times import moment, timestamp
 
 
 def first_task_marks(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Quarantine the candidates on which a service fails that no rollout gave them to."""
+    has_server = any(r.service.desired_tasks and not r.service.exits for r in rollouts)
     for rollout in rollouts:
         service, version = rollout.service, rollout.bindings[target.secret.name].current
-        if version is None or not _is_judged_here(rollout, version):
+        if version is None or not _awaits_verdict(rollout, version):
             continue
-        failure = _failure(rollout, version)
+        if not service.exits:
+            by, failure = By.SUSPECT, _server_failure(rollout, version)
+        elif has_server:
+            continue  # a job fails for many reasons, and the server's verdict is better evidence
+        else:
+            by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again
         if failure and _has_good_predecessor(version, target):
-            mark = Quarantine(By.SUSPECT, timestamp(context.now), failure)
+            mark = Quarantine(by, timestamp(context.now), failure)
             why = f"set aside for {service.name}: {failure}"
             put = {aside_label(service.id): mark.write()}
             yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)
 
 
-def _is_judged_here(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if version.good or service.id in version.records or version.aside_for(service.id):
+    if version.good or version.is_quarantined_for(service.id) or service.torn:
         return False
-    if service.torn or rollout.reruns or rollout.status.changes:
-        return False  # an open rollout of another secret gets its verdict first
+    if rollout.status.changes:
+        return False  # an open rollout, also of another secret, gets its verdict first
     # A credential that has ended explains any crash.
     return not any(other.has_ended or other.may_be_lost for other in rollout.bindings.values())
 
 
-def _failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+    """Return how a job has failed on a version; None if it has succeeded, or still may."""
+    history, having = rollout.history, [version.id]
+    if not any(history.ended(CRASHES, after=moment(version.failed), having=having)):
+        return None
+    if any(history.ended([TaskOutcome.COMPLETED], having=having)):
+        return None  # a second attempt, or another replica, has worked on it
+    if any(task.live for task in history.tasks):
+        return None
+    return f"the job that was deployed with it has failed{rollout.observed.progress.words}"
+
+
+def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Return how a service fails on a version; None while it may still come up."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
+    if version.rolled(service.id):
+        return None  # it had a rollout, which has its own verdict
     if observed.refuted:
         return observed.refuted
     if not observed.progress.lacks_tasks:
@@ -59,6 +82,8 @@ def _failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
         return None  # Swarm may roll that update back by itself
     if observed.watch.keeps_vanishing:
         return VANISHING
+    if _keeps_stopping(rollout, version):
+        return f"the tasks that were deployed with it do not stay up{observed.progress.words}"
     if not keeps_failing(service, version, context.swarm, context.now):
         return None
     # A single crash counts only if Swarm makes no further attempt, or none in time.
@@ -66,6 +91,15 @@ def _failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     if observed.crashing or not is_retried:
         return f"the tasks that were deployed with it fail{observed.progress.words}"
     return None
+
+
+def _keeps_stopping(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a server's tasks exit with 0, as they may when a health check stops them."""
+    service = rollout.service
+    is_server = service.declared == ServiceKind.SERVER or (service.serves and not service.declared)
+    if not is_server:
+        return False
+    return any(len(slot.ended(EXITS, having=[version.id])) > 1 for slot in rollout.history.slots)
 
 
 def _has_good_predecessor(version: SecretVersion, target: Target) -> bool:
@@ -88,7 +122,7 @@ def failed_alias_marks(
     for rollout in rollouts:
         binding = rollout.bindings[target.secret.name]
         version = binding.current
-        if version and binding.on_alias and not version.aside_for(rollout.service.id):
+        if version and binding.on_alias and not version.is_quarantined_for(rollout.service.id):
             staying[version.id] = version
     for version in staying.values():
         failures = version.quarantines(By.FAILURE)

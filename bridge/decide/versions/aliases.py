@@ -133,10 +133,11 @@ def _lacks_a_service(target: Target, swarm: SwarmView) -> bool:
 
 
 def _nobody_can_try(target: Target, swarm: SwarmView) -> bool:
-    """Return whether no service of a secret has replicas, so that no version becomes good."""
+    """Return whether no rollout can prove a version: it starts no task of a job, or at 0."""
     listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
     users = (s for version in target.own for s in swarm.services_by_secret.get(version.id, ()))
-    return not any(service and service.desired_tasks for service in (*listed, *users))
+    services = filter(None, (*listed, *users))
+    return not any(service.desired_tasks and not service.exits for service in services)
 
 
 def _has_bytes_of(alias: Alias, version: SecretVersion, target: Target) -> bool:
@@ -197,7 +198,7 @@ def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool
         return False
     if aliases.urgent:
         return True
-    if any(service.reruns for service in services_naming(aliases.outdated, swarm)):
+    if any(service.stays_held for service in services_naming(aliases.outdated, swarm)):
         return False  # a job holds the switch, and each restart would lose the value again (I5)
     # A newer one that is on trial may yet bring its value along.
     return [aliases.due] == _usable_versions(target, urgent=False)[:1]

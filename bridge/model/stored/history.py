@@ -14,7 +14,7 @@ from bridge.model.text.times import known_moment, moment
 
 _QUARANTINE_TEXTS = {
     By.FAILURE: "set aside: it failed",
-    By.SUSPECT: "suspect: it failed together with another version",
+    By.SUSPECT: "suspect: it failed, but the cause may lie elsewhere",
     By.SERVICE: "set aside: the service failed on it, and maybe by its own fault",
     By.OPERATOR: "set aside by an operator",
     By.RESTORE: "set aside: Vault was restored from a snapshot of before it",

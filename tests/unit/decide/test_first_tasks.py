@@ -9,7 +9,7 @@ import pytest
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
 from tests.support.fakes import POISON
-from tests.support.fakes.cluster import Cluster
+from tests.support.fakes.cluster import HASTY, Cluster
 from tests.support.fakes.store import secrets_of
 from tests.unit.decide.test_aliases import NAMES, Stack
 
@@ -123,3 +123,54 @@ def test_a_good_version_restarts_nothing():
     stack.create()
     stack.cycles_come_to_rest()
     assert (stack.specs, stack.condition.unused) == ({"db"}, (1,))
+
+
+@pytest.mark.parametrize("is_server", [True, False])
+def test_exit_0_counts_only_for_a_service_that_is_known_to_be_a_server(is_server):
+    stack = Removed()
+    stack.rotate(HASTY)
+    stack.create()
+    if is_server:
+        health = {"Healthcheck": {"Test": ["CMD", "true"]}}
+        for service_id in stack.ids.values():
+            stack.swarm.edit(
+                service_id, lambda s: s["TaskTemplate"]["ContainerSpec"].update(health)
+            )
+    stack.seconds_pass(60)
+    assert stack.version("db_v2").quarantined == is_server
+
+
+class Migration(Removed):
+    """A secret that only a job takes, which has proved the first version."""
+
+    def __init__(self):
+        super().__init__(scales_finished_jobs=True)
+        self.swarm.workers["migrate"] = 2
+        self.ids = {"migrate": self.swarm.deploy("migrate", 0, "pause", secrets=self.references())}
+        self.run()
+
+    def run(self):
+        def change(spec):
+            spec["Mode"] = {"Replicated": {"Replicas": 1}}
+            spec["TaskTemplate"]["RestartPolicy"] = {"Condition": "none"}
+            spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = self.references()
+
+        self.swarm.edit(self.ids["migrate"], change)
+        self.seconds_pass(30)
+
+
+def test_the_alias_of_a_job_takes_a_version_untried_and_the_next_run_proves_it():
+    stack = Migration()
+    stack.write("p2")
+    stack.seconds_pass(30)
+    assert (stack.alias, stack.condition.unused) == ("p2", ())
+    stack.run()
+    assert (stack.condition.state, stack.condition.unused) == (State.SYNCED, (1,))
+
+
+def test_a_job_that_fails_on_a_version_takes_it_out_of_the_alias():
+    stack = Migration()
+    stack.write(POISON)
+    stack.seconds_pass(30)
+    stack.run()
+    assert (stack.alias, stack.condition.reason) == ("p1", Reason.ROLL_FAILED)
