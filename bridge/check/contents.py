@@ -143,9 +143,9 @@ def _check_outline(vault: Vault, identity: Identity, secrets: Places) -> Iterato
                 text_of(outline, key)
             render_files(outline, secret.content)
         except ContentRefused as error:
-            if error.reason in _DETECTABLE_BY_NAMES:
+            if error.reason in _DETECTABLE_BY_NAMES or not outline:
                 # The fields that a template uses may depend on the values.
-                certain = _failing_format(outline, secret.content) != Format.TEMPLATE
+                certain = not outline or _failing_format(outline, secret.content) != Format.TEMPLATE
                 level = Level.ERROR if certain else Level.WARNING
                 yield _refusal_finding(error, identity, where, secret, level)
 
