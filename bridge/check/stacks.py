@@ -23,7 +23,12 @@ def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     for secret in desired.secrets:
         for mapping in secret.services:
             service = view.service_by_name.get(mapping.service)
-            if service and service.stack and not service.reruns and _lacks_alias(secret, service):
+            if (
+                service
+                and service.stack
+                and not service.stays_held
+                and _lacks_alias(secret, service)
+            ):
                 without_alias.setdefault(service.name, []).append(secret.name)
     for name, secrets in without_alias.items():
         yield Finding(

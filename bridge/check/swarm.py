@@ -11,6 +11,7 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge.check.adoption import hold_message, with_file_warning
+from bridge.check.jobs import check_jobs
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.decide.inferred import infer_vault
@@ -248,6 +249,7 @@ def _check_services(
                 yield from _check_spec(service, raw, images, nodes, timeout, aliases=named)
     yield from check_stacks(desired, view)
     yield from check_aliases(desired, view)
+    yield from check_jobs(desired, view)
 
 
 def _check_spec(
@@ -313,8 +315,10 @@ def _check_mapping(
     unmapped: frozenset[str],
 ) -> Iterator[Finding]:
     where = _mapping_location(secret, mapping)
-    if service.reruns:
+    if service.stays_held:
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
+        if service.has_count:
+            message += " without `on_finished_job: scale_to_zero`"
         if secret.leased or secret.content.lease:
             message += "; update it yourself after each rotation, or its credential expires"
         yield Finding(Level.WARNING, where, message)

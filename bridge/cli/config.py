@@ -84,10 +84,12 @@ def convert(
     Each entry gets an `alias`: the stack's name for the secret, less any version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
 
+    Each job, such as a migration, gets `on_finished_job: scale_to_zero`, so that it holds no
+    rotation.
+
     The result is a file for `include`, or the `secrets` of a configuration. A Compose file does not
     contain the paths in Vault, so correct them.
     """
-    from bridge.encode.yaml import dump
     from bridge.setup import from_compose
 
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
@@ -116,15 +118,16 @@ def convert(
     if options.as_json:
         print_json({"secrets": result.secrets})
     else:
-        click.echo(dump({"secrets": result.secrets}), nl=False)
+        click.echo(result.text, nl=False)
 
 
 def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
     if result.not_external:
         # Each deploy would write a non-external secret again, so it cannot be an alias.
+        yield "Each deploy of a `file:` undoes an adoption."
         yield "To rotate a secret that is not external, declare it like this and convert again:"
-        key = result.not_external[0]
-        yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
+        for key in result.not_external:
+            yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
     if not result.secrets:
         return
     yield "Next: correct each `kv`, write the values in use to Vault, and include the entries."

@@ -137,6 +137,8 @@ _HEAD = """\
 _REST = """\
 rollout:
   on_unchanged: skip        # no restart for an unchanged file; the default is roll
+  on_finished_job: scale_to_zero   # a finished job, such as a migration, gets a new version with a
+                            # count of 0, and runs again at the next deploy; the default is hold
 #   max_in_flight: 1        # services that are rolled at the same time
 #   bake: 30s               # how long every task must stay up before a version counts as good
 #   timeout: 10m            # without any new good task for so long, the roll has failed

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from dataclasses import field as made_by
 from typing import Any
 
+from bridge.encode.yaml import dump
 from bridge.errors import ConfigError, Problem
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
@@ -19,6 +20,12 @@ from bridge.setup.stack_file import Stack, StackReference, StackSecret, resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
 _DOCKER_NAME = re.compile(r"(?=.{1,64}\Z)[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", re.ASCII)
+
+_SCALE_TO_ZERO = re.compile(r"^ +(?:- )?on_finished_job: scale_to_zero$", re.MULTILINE)
+_HEAD = """\
+# A finished job holds each rotation, unless `on_finished_job: scale_to_zero` applies to it. For all
+# jobs, also later ones, put that below `rollout` in the main file.
+"""
 
 
 @dataclass(slots=True)
@@ -35,6 +42,13 @@ class Converted:
     not_external: tuple[str, ...] = ()
     unused: tuple[str, ...] = ()
     edits: dict[str, str] = made_by(default_factory=dict)
+
+    @property
+    def text(self) -> str:
+        """The section as a file to include, with comments."""
+        section = dump({"secrets": self.secrets})
+        comment = "# once finished, it is updated at a count of 0; a deploy runs it again"
+        return _HEAD + _SCALE_TO_ZERO.sub(rf"\g<0>  {comment}", section)
 
 
 def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = True) -> Converted:
@@ -70,7 +84,7 @@ def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = Tr
         for entry in references:
             if entry.key in used:
                 services = result.secrets[names[used[entry.key].name]].setdefault("services", {})
-                _add_file(services, f"{stack.name}_{service}", _file_fields(entry, result.notes))
+                _add_service(services, stack, service, _file_fields(entry, result.notes))
     return result
 
 
@@ -156,9 +170,12 @@ def _file_fields(reference: StackReference, notes: list[Problem]) -> dict[str, s
     return file
 
 
-def _add_file(services: dict[str, Any], service: str, file: dict[str, str]) -> None:
+def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[str, str]) -> None:
+    """Add one file of a stack's service; the first entry also has the service's own keys."""
+    service = f"{stack.name}_{key}"
     if service not in services:
-        services[service] = file
+        job_keys = {"on_finished_job": "scale_to_zero"} if stack.may_finish(key) else {}
+        services[service] = file | job_keys
     elif isinstance(services[service], list):
         services[service].append(file)
     else:

@@ -1,0 +1,56 @@
+"""Reports the jobs that hold the switch of an alias, and those that a deploy will run again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+
+
+def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
+    """Report each job once.
+
+    Args:
+        desired: With the services that only refer to a version among the listed ones.
+    """
+    listed = {mapping.service for secret in desired.secrets for mapping in secret.services}
+    by_alias = {name: secret for secret in desired.secrets for _, name in secret.aliases}
+    for service in sorted(view.services, key=lambda service: service.name):
+        names = (reference.secret_name for reference in service.references)
+        aliases = {name: by_alias[name] for name in names if name in by_alias}
+        if service.scales_to_zero and service.name in listed:
+            yield Finding(Level.NOTE, service.name, _rerun_message(service))
+        elif service.stays_held and aliases:
+            yield Finding(Level.WARNING, service.name, _hold_message(service, aliases))
+
+
+def _rerun_message(service: Service) -> str:
+    message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
+    if not service.stack:
+        return f"{message}: it runs again when you scale it up"
+    if service.replicated_job:
+        return f"{message}: the next deploy runs it again, as every deploy does"
+    return f"{message}, which removes its tasks and their logs: the next deploy runs it again"
+
+
+def _hold_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
+    message = (
+        f"this job names the alias {', '.join(aliases)} and holds its switch, so after a rotation"
+        " each deploy brings the former value back"
+    )
+    if any(secret.leased or secret.content.lease for secret in aliases.values()):
+        message += ", even an expired credential"
+    if not service.has_count:
+        return (
+            f"{message}: `rollout.on_finished_job` cannot scale a global job to 0, so remove it"
+            " once it has run"
+        )
+    if service.always_restarts:
+        return f"{message}: Swarm restarts it, so it never finishes; give it `kind: worker`"
+    return (
+        f"{message}: set `rollout.on_finished_job: scale_to_zero`, with which the next deploy runs"
+        " it again"
+    )

@@ -1,0 +1,36 @@
+"""`check` names the jobs that hold an alias, and those that a deploy runs again."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.jobs import check_jobs
+from bridge.model.reporting.findings import Level
+from bridge.model.swarm.service import Kind
+from tests.support.builders import desired_of, secret_of, service_of, wanted, world_of
+
+ONCE = {"runs_once": True, "stack": "shop"}
+
+
+@pytest.mark.parametrize(
+    ("has", "fields", "level", "text"),
+    [
+        ("db", ONCE, Level.WARNING, "`rollout.on_finished_job: scale_to_zero`"),
+        ("db", {"completed": True}, Level.WARNING, "`rollout.on_finished_job: scale_to_zero`"),
+        ("db", {"kind": Kind.JOB}, Level.WARNING, "`rollout.on_finished_job` cannot"),
+        ("db", ONCE | {"scales_to_zero": True}, Level.NOTE, "the next deploy runs it again"),
+        ("db_v2", ONCE | {"scales_to_zero": True}, Level.NOTE, "the next deploy runs it again"),
+        ("db_v2", {"runs_once": True, "scales_to_zero": True}, Level.NOTE, "when you scale it up"),
+        ("db_v2", ONCE, None, ""),
+        ("db", {"stack": "shop"}, None, ""),
+    ],
+)
+def test_a_job_is_reported_once_with_the_key(has, fields, level, text):
+    aliased = replace(wanted("db", "migrate"), aliases=(("", "db"),))
+    desired = desired_of(secrets=[aliased, wanted("mq", "migrate")])
+    swarm = world_of({}, [secret_of(2)], [service_of("migrate", has, **fields)]).swarm
+    findings = list(check_jobs(desired, swarm))
+    assert [(f.where, f.level) for f in findings] == ([("migrate", level)] if level else [])
+    assert all(text in finding.message for finding in findings)
