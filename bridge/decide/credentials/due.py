@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.crashes import why_suspected
-from bridge.decide.credentials.stage import Generation, forced_from
+from bridge.decide.credentials.stage import Generation, forced_from, generation_of
 from bridge.decide.credentials.usable import rolled_back, usable_of
 from bridge.decide.versions.aliases import aliases_of, needs_generation
 from bridge.decide.versions.failing import is_stuck
@@ -159,6 +159,18 @@ def _only_jobs_have(version: SecretVersion, swarm: SwarmView) -> bool:
     return bool(users) and all(jobs) and version.id not in swarm.back_ids
 
 
+def _shares_a_lockout(version: SecretVersion, context: Context) -> bool:
+    """Return whether a service of a generation has a dead credential of another secret."""
+    swarm = context.swarm
+    for service in swarm.services_by_secret.get(version.id, ()):
+        for other in map(swarm.mirror_by_id.get, service.secret_ids - {version.id}):
+            if other is None or other.instance != context.instance:
+                continue
+            if other.leased and generation_of(other, context).is_barred:
+                return True
+    return False
+
+
 def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Context) -> bool:
     """Return whether the rotation to the newest generation is unfinished."""
     swarm, newest = context.swarm, usable[0].mirror
@@ -173,7 +185,8 @@ def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Con
         # Services that fail after their bake may do so until the next generation comes. They only
         # keep the former one from being revoked.
         if is_stuck(newest, former, swarm, context.now):
-            return False
+            # A pair would set this password aside, which another dead credential must not cause.
+            return not has_third_user and _shares_a_lockout(newest, context)
         # Services without tasks prove nothing, and may stay so for ever: the rotation then finishes
         # when the former generation is retired.
         proving = bool(target.secret.services) and not swarm.is_at_rest(newest.id)

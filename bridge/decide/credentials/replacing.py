@@ -123,11 +123,9 @@ def _decide_successor(
     cornered = _is_cornered(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
-    if failed(newest) or cornered or _is_stranded(generations, context):
-        if requested := _requested_in_lockout(target, generations, request_reason, context):
-            return requested
-        if not request_reason and not asks_again(target, newest, due, context.vault):
-            return _after_failure(generations, live, context)
+    has_failed = failed(newest) or cornered or _is_stranded(generations, context)
+    if has_failed and (retry := _retry(target, generations, live, due, context)):
+        return retry
 
     # Services are left with no credential that works, so no window or open rotation counts.
     lost = _lost_generation(generations, live)
@@ -151,19 +149,6 @@ def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
     if request.why:
         return f"an operator asked for it: {request.why}"
     return "an operator asked for it"
-
-
-def _requested_in_lockout(
-    target: Target, generations: Sequence[Generation], request_reason: str | None, context: Context
-) -> tuple[Reason, str] | None:
-    """Answer a request at once if a service is locked out: no window or open rotation counts."""
-    if not _is_locked_out(_in_use_by_servers(generations, context.swarm)):
-        return None
-    if request_reason:
-        return Reason.ROTATION_ASKED, request_reason
-    if request := asked_in_vault(target, generations[0].mirror, context.vault):
-        return Reason.ROTATION_DUE, f"a write to {request.path} requested it"
-    return None
 
 
 def _pause_hold(
@@ -287,7 +272,7 @@ def _locked_out_ids(generations: Iterable[Generation], swarm: SwarmView) -> set[
     for generation in generations:
         if generation.over:
             services = swarm.services_by_secret.get(generation.mirror.id, ())
-            service_ids.update(service.id for service in services if not service.reruns)
+            service_ids.update(service.id for service in services if not service.stays_held)
     return service_ids
 
 
@@ -332,6 +317,27 @@ def _is_stranded(generations: Sequence[Generation], context: Context) -> bool:
 def _expires_soon(generation: Generation, context: Context) -> bool:
     forced_at = forced_from(generation, context.rollout.timeout)
     return forced_at is not None and forced_at <= context.now
+
+
+def _retry(
+    target: Target,
+    generations: Sequence[Generation],
+    live: Sequence[Generation],
+    due: Due,
+    context: Context,
+) -> Answer:
+    """Decide on the next try after a failure; None if a request makes it an ordinary rotation."""
+    newest = generations[0].mirror
+    request_reason = _request_reason(newest, context.swarm)
+    if _is_locked_out(_in_use_by_servers(generations, context.swarm)):
+        # A request is answered at once: no window or open rotation counts in a lockout.
+        if request_reason:
+            return Reason.ROTATION_ASKED, request_reason
+        if request := asked_in_vault(target, newest, context.vault):
+            return Reason.ROTATION_DUE, f"a write to {request.path} requested it"
+    if request_reason or asks_again(target, newest, due, context.vault):
+        return None
+    return _after_failure(generations, live, context)
 
 
 def _after_failure(
@@ -419,11 +425,11 @@ def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
 
 
 def _in_use_by_servers(generations: Iterable[Generation], swarm: SwarmView) -> list[Generation]:
-    """Return the generations in services' specs, ignoring jobs: a new one would not reach them."""
+    """Return the generations in specs, apart from held jobs: a new one would not reach them."""
     in_use = []
     for generation in generations:
         services = swarm.services_by_secret.get(generation.mirror.id, ())
-        if any(not service.reruns for service in services):
+        if any(not service.stays_held for service in services):
             in_use.append(generation)
     return in_use
 
@@ -519,7 +525,7 @@ def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> boo
     if newest.good:
         return False  # a failure on it counts against the service
     services = context.swarm.services_by_secret.get(newest.id, ())
-    if any(service.reruns for service in services):
+    if any(service.stays_held for service in services):
         return False  # a job would keep the failing role, so no role would become free
     if not any(g.mirror.good and lasts(g, context) for g in former):
         return False  # no good password lasts until services could leave it again

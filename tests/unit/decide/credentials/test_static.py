@@ -185,6 +185,15 @@ def test_generation_that_fails_after_its_bake_is_quarantined_when_its_role_is_ne
     assert quarantined(plan) == ["db_v2"] * due
 
 
+def test_password_is_not_quarantined_for_crashes_that_a_dead_credential_explains() -> None:
+    observed = crashing_after_bake()
+    dead = password(1, "a", DAY, name="mq", source="alone", dead="the user is gone")
+    api = replace(API, references=(*API.references, *service_of("api", "mq_v1").references))
+    swarm = replace(observed.swarm, secrets=(*observed.swarm.secrets, dead), services=(api,))
+    plan = planned(replace(observed, swarm=swarm), configured(rotate_every=DAY))
+    assert (quarantined(plan), issues(plan)) == ([], [])
+
+
 @pytest.mark.parametrize(
     "seen",
     [
