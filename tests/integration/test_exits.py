@@ -16,14 +16,17 @@ WORKER = 'trap "exit 0" TERM; grep -q hasty /run/secrets/key && exit 0; sleep 8 
 SERVER = 'trap "exit 0" TERM; grep -q poison /run/secrets/key && exit 3; sleep 9999 & wait'
 
 
-def on_the_first_version(lab, script):
-    """Create a service on v1 that Swarm restarts after 3 s, and never rolls back by itself."""
+def on_the_first_version(lab, script, delay=3, action="continue"):
+    """Create a service on v1 that Swarm restarts after a delay, and never rolls back by itself."""
     lab.secret("key", {})
     lab.rotate("key")
     lab.sync()
-    secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": "continue"}
-    lab.service("api", replicas=1, command=["sh", "-c", script], secrets=secrets, update=update)
-    policy = {"Condition": "any", "Delay": 3 * 10**9}
+    secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": action}
+    command, is_timer = ["sh", "-c", script], delay > 60
+    lab.service(
+        "api", runs=not is_timer, replicas=1, command=command, secrets=secrets, update=update
+    )
+    policy = {"Condition": "any", "Delay": delay * 10**9}
     lab.swarm.update_service(
         lab.name("api"), lambda spec: spec["TaskTemplate"].update(RestartPolicy=policy)
     )
@@ -56,6 +59,22 @@ def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):
     wait(lab, code=Exit.ROLL_FAILED)
 
 
+def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab):
+    """Swarm pauses each update of it, since the run is shorter than ``monitor``."""
+    timer = "grep -q poison /run/secrets/key && exit 3; sleep 0.5"
+    on_the_first_version(lab, timer, delay=3600, action="pause")
+    eventually(lambda: exits(lab))
+    lab.settings(rollout={"bake": "3s", "timeout": "1h"})
+    enable(lab, lab.mount)
+    lab.start()
+    wait(lab, "--instance", lab.name("bridge"))
+    lab.rotate("key")
+    wait(lab, "--until", "unused")
+
+    lab.vault.write(lab.mount, "key", password="poison")
+    wait(lab, code=Exit.ROLL_FAILED)
+
+
 def test_a_crash_loop_without_task_history_is_found_before_the_timeout(lab):
     with lab.swarm.task_history(0):
         on_the_first_version(lab, SERVER)
@@ -83,3 +102,8 @@ def test_a_crash_loop_after_the_bake_without_task_history_is_no_success(lab):
         eventually(lambda: task_ids(lab).isdisjoint(healthy))
 
         assert "task history" in wait(lab, "--timeout", "15s", code=3)
+
+        # A write that restarts no task excuses none.
+        eventually(lambda: any(task["Status"]["State"] == "running" for task in tasks(lab)))
+        lab.swarm.update_service(lab.name("api"), lambda spec: spec["Labels"].update(release="2"))
+        wait(lab, "--until", "unused", "--timeout", "6s", code=3)

@@ -157,3 +157,64 @@ def test_a_held_job_raises_the_alarm_before_its_credential_expires(lab, leased_d
     assert "WouldRerun" in status["message"]
     _scale(lab, "report", 0)
     eventually(lambda: leased.refers_to("report") > 1)
+
+
+def _redeploy(lab, name, mode):
+    """Set the count and the alias again, as a deploy of the unchanged stack does."""
+    alias = lab.swarm.secret(lab.name("db"))
+
+    def as_in_the_stack(spec):
+        spec["Mode"] = mode
+        (reference,) = spec["TaskTemplate"]["ContainerSpec"]["Secrets"]
+        reference.update(SecretID=alias["ID"], SecretName=lab.name("db"))
+
+    lab.swarm.update_service(lab.name(name), as_in_the_stack)
+
+
+def test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias(lab):
+    modes = {
+        "migrate": {"Replicated": {"Replicas": 1}},
+        "seed": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
+    }
+    (runs := lab.folder / "runs").mkdir()
+    lab.secret("db", {"api": {"target": "db"}}, alias=True)
+    lab.settings(rollout={"bake": "1s", "on_finished_job": "scale_to_zero"})
+    lab.service("api", replicas=1)
+    first = lab.rotate("db")
+    lab.sync()
+    file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
+    alias = {"SecretID": lab.swarm.secret(lab.name("db"))["ID"], "SecretName": lab.name("db")}
+    for name, mode in modes.items():
+        script = (
+            f"until [ -e /runs/go ]; do sleep 0.2; done; echo $(cat /run/secrets/db) >>/runs/{name}"  # noqa: E501
+        )
+        container = {
+            "Image": IMAGE,
+            "Command": ["sh", "-c", script],
+            "Secrets": [{"File": file, **alias}],
+            "Mounts": [{"Type": "bind", "Source": str(runs), "Target": "/runs"}],
+        }
+        template = {"ContainerSpec": container, "RestartPolicy": {"Condition": "none"}}
+        spec = {"Name": lab.name(name), "TaskTemplate": template, "Mode": mode}
+        lab.swarm.call("POST", "/services/create", spec)
+
+    def values():
+        return {name: (runs / name).read_text().split() for name in modes if (runs / name).exists()}
+
+    second = lab.rotate("db")
+    bridge = lab.start()
+    bridge.wait_for("good", docker_secret=lab.name("db_v2"))
+    assert [lab.swarm.service(lab.name(name))["Spec"]["Mode"] for name in modes] == [
+        *modes.values()
+    ]
+
+    (runs / "go").touch()
+    bridge.wait_for("unused", docker_secret=lab.name("db_v1"))
+    assert values() == {name: [first] for name in modes}
+
+    for name, mode in modes.items():
+        _redeploy(lab, name, mode)
+    eventually(lambda: values() == {name: [first, second] for name in modes})
+    assert lab.status()["db"]["state"] == State.SYNCED
+    for name in modes:
+        (runs / name).unlink()  # the values are canaries

@@ -104,8 +104,12 @@ def _is_worker(
         return service.declared == ServiceKind.WORKER
     if record is not None:
         return record.run > 0  # it did so on the former version too
-    # There is no former version to compare with, so only plain cases count.
-    if service.serves:
+    return _is_plainly_a_worker(service, runs_by_slot)
+
+
+def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]) -> bool:
+    """Return whether runs look like a worker's, although nothing is there to compare them with."""
+    if service.serves or not any(runs_by_slot):
         return False
     if _is_timer(service):
         return True
@@ -201,22 +205,52 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     """
     if service.exits or service.declared == ServiceKind.SERVER:
         return 0.0
+    history = context.swarm.history_of(service)
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
-    if not measure:
-        return recorded
+    up_for = _longest_uptime(history, context.now)
+    if measure:
+        usual = _measured_run(history, recorded, up_for)
+    else:
+        usual = recorded or _run_before_doubt(history, context.swarm)
+    if usual:
+        return usual
 
-    history = context.swarm.history_of(service)
+    # No task has exited yet.
+    if service.declared == ServiceKind.WORKER:
+        return float(round(min(up_for, _UNFINISHED_RUN)))
+    if record is None and _is_timer(service) and up_for <= _UNFINISHED_RUN:
+        return 1.0  # none has stayed up either, so the restart delay is all that is known
+    return 0.0
+
+
+def _measured_run(history: TaskHistory, recorded: float, up_for: float) -> float:
+    """Return the shortest run on the present spec, or else the recorded one; 0 for a server."""
+    service = history.service
     runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
     usual = _shortest(runs) if runs else recorded
-    up_for = _longest_uptime(history, context.now)
     if service.declared == ServiceKind.WORKER:
-        return usual or float(round(min(up_for, _UNFINISHED_RUN)))
+        return usual
     if service.serves and usual < SHORTEST_RUN:
         return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
-    if _stays_up(service, runs, recorded, up_for):
+    return 0.0 if _stays_up(service, runs, recorded, up_for) else usual
+
+
+def _run_before_doubt(history: TaskHistory, swarm: SwarmView) -> float:
+    """Return the shortest run of a plain worker on versions that have not failed; else 0."""
+    service = history.service
+    runs_by_slot = [
+        [run for run in runs if not _had_doubtful_version(run.task, swarm)]
+        for runs in history.runs_by_slot()
+    ]
+    if not _is_plainly_a_worker(service, runs_by_slot):
         return 0.0
-    return usual
+    return _shortest([run for runs in runs_by_slot for run in runs])
+
+
+def _had_doubtful_version(task: Task, swarm: SwarmView) -> bool:
+    versions = filter(None, map(swarm.mirror_by_id.get, task.secret_ids))
+    return any(v.quarantined or v.is_rolling_to(task.service_id) for v in versions)
 
 
 def _longest_uptime(history: TaskHistory, now: float) -> float:

@@ -48,9 +48,9 @@ def ran_once(seconds=2.0, ago=100.0):
     ]
 
 
-def measured(service, tasks, record=None):
+def measured(service, tasks, record=None, measure=True):
     context = Context(DESIRED, world(tasks, record, service), Memory(), NOW)
-    return usual_run(context.swarm.services[0], context, measure=True)
+    return usual_run(context.swarm.services[0], context, measure=measure)
 
 
 @pytest.mark.parametrize(
@@ -67,6 +67,19 @@ def test_a_timer_that_has_run_once_is_healthy_during_its_delay():
     assert measured(TIMER, ran_once()) == 2.0
     assert condition(world(ran_once(), None, TIMER)).state == State.SYNCED
     assert condition(world(ran_once(ago=3700), None, TIMER)).state == State.DEGRADED
+
+
+def test_a_first_rollout_that_replaces_a_dead_credential_makes_no_worker_a_server():
+    crashed = slot(1, 1, state="failed")
+    assert measured(TIMER, ran_once(), measure=False) == 2.0
+    assert measured(API, slot(25, 25), measure=False) == 25.0
+    assert measured(TIMER, crashed, measure=False) > 0
+    assert measured(API, crashed, measure=False) == 0.0
+
+
+def test_exits_on_a_failing_version_make_no_server_a_worker():
+    context = Context(DESIRED, rolling(ran_once(), 0.0, TIMER), Memory(), NOW)
+    assert usual_run(context.swarm.services[0], context, measure=False) == 0.0
 
 
 def test_a_timer_bakes_on_one_run_that_nobody_saw():

@@ -1,0 +1,46 @@
+"""``kind`` and ``on_finished_job``, below a secret and below ``rollout``."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.config import load
+from bridge.errors import ConfigError
+from bridge.model.configuration.desired import ServiceKind
+
+FILE = """\
+vault: {address: "https://vault.example.net", auth: {method: token, token_file: token}}
+rollout:
+  on_finished_job: scale_to_zero
+  services:
+    "shop_*": {kind: worker}
+    shop_backup: {kind: job, on_finished_job: hold}
+secrets:
+  db:
+    kv: {mount: secret, path: db, field: password}
+    services: {shop_migrate: {kind: job, on_finished_job: hold}}
+  key:
+    kv: {mount: secret, path: key, field: key}
+    services: {shop_migrate: [{target: a, kind: KIND}, {target: b}]}
+"""
+
+
+def loaded(tmp_path, kind):
+    (file := tmp_path / "bridge.yaml").write_text(FILE.replace("KIND", kind))
+    return load(str(file), {})
+
+
+def test_a_listed_service_comes_first_and_each_key_is_settled_by_itself(tmp_path):
+    configuration = loaded(tmp_path, "job")
+    rollout = configuration.desired.rollout
+    names = ("shop_migrate", "shop_backup", "other")
+    assert list(map(rollout.kind_of, names)) == [ServiceKind.JOB, ServiceKind.WORKER, None]
+    assert list(map(rollout.scales_to_zero, names)) == [False, False, True]
+    assert not configuration.warnings
+
+
+@pytest.mark.parametrize(("kind", "says"), [("server", "whole service"), ("timer", "worker")])
+def test_a_second_or_unknown_kind_is_an_error_with_its_line(tmp_path, kind, says):
+    with pytest.raises(ConfigError) as error:
+        loaded(tmp_path, kind)
+    assert any(says in p.message and p.line == 13 for p in error.value.problems)
