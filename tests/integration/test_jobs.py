@@ -185,9 +185,8 @@ def test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias(lab):
     file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
     alias = {"SecretID": lab.swarm.secret(lab.name("db"))["ID"], "SecretName": lab.name("db")}
     for name, mode in modes.items():
-        script = (
-            f"until [ -e /runs/go ]; do sleep 0.2; done; echo $(cat /run/secrets/db) >>/runs/{name}"  # noqa: E501
-        )
+        script = "until [ -e /runs/go ]; do sleep 0.2; done"
+        script += f"; echo $(cat /run/secrets/db) >>/runs/{name}"
         container = {
             "Image": IMAGE,
             "Command": ["sh", "-c", script],
