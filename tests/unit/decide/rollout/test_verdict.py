@@ -703,7 +703,7 @@ def test_a_credential_that_cures_a_service_gives_other_versions_a_try(by, was_do
     assert causes == ({("key_v2", ".id-api"): By.SUSPECT} if retried else {})
 
 
-def test_a_version_is_only_a_suspect_while_another_lease_of_its_service_is_in_doubt() -> None:
+def test_a_version_gets_no_verdict_while_another_lease_of_its_service_is_in_doubt() -> None:
     path = KvPath("", "kv", "key")
     secrets = [
         generation_secret(1),
@@ -712,7 +712,8 @@ def test_a_version_is_only_a_suspect_while_another_lease_of_its_service_is_in_do
     ]
     service = service_of("api", "db_v1", "key_v2", update=UpdateState.PAUSED)
     desired = desired_of(secrets=[leased("api"), wanted("key", "api", path=path)])
-    for view, by in ((seen(), By.FAILURE), (seen(Gone()), By.SUSPECT)):
+    for view, by in ((seen(), By.FAILURE), (seen(Gone()), None)):
         lives = {ROLE: LIVES, path: document(2)}
         world = leased_world(secrets, [service], {"db_v1": view}, lives=lives)
-        assert marks(plan_of(desired, world))[("key_v2", ".id-api")].by == by
+        mark = marks(plan_of(desired, world)).get(("key_v2", ".id-api"))
+        assert (mark.by if mark else None) == by
