@@ -34,6 +34,7 @@ from bridge.model.text.times import moment, timestamp
 PAUSE = (30.0, 600.0)  # before a blocked rollout is retried
 AFTER_CHANGE = (5.0, 60.0)  # before that retry, if the nodes, the service or its mappings changed
 FIRST_DAMPING, LONGEST_DAMPING = 10.0, 600.0  # before the third and later updates to one version
+DAMPING_IN_LOCKOUT = 60.0  # the longest of those delays while the service's credential is dead
 FORGOTTEN_AFTER = 3600.0  # how long an update counts towards damping
 UNSEEN = 1.0  # how long a read may still show a service as it was before an update
 NEARLY = 60.0  # how long an update waits for a new credential that could share it
@@ -314,7 +315,11 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
     if binding.on_alias and not by_swarm and now >= last_sent + UNSEEN:
         return None  # deploys are expected to name the alias, and each try counts towards the bake
 
-    longest = FIRST_DAMPING if binding.lost else LONGEST_DAMPING  # tasks fail without the file
+    longest = LONGEST_DAMPING
+    if binding.lost:
+        longest = FIRST_DAMPING  # tasks fail without the file
+    elif binding.has_ended:
+        longest = DAMPING_IN_LOCKOUT
     until = last_sent + backoff_delay(repeats, FIRST_DAMPING, longest)
     if now >= until:
         return None

@@ -30,6 +30,7 @@ class Blameless(Enum):
     NODE_LOST = auto()
     NEVER_STARTED = auto()
     TEMPLATE_CHANGED = auto()
+    LOCKED_OUT = auto()
     BYSTANDER = auto()
     PROVEN = auto()
 
@@ -67,6 +68,25 @@ def _template_changed(failure: Failure, _: SecretVersion) -> bool:
     return not (failure.reverted or all(change.is_intact(service) for change in failure.changes))
 
 
+def _locked_out(failure: Failure, version: SecretVersion) -> bool:
+    return _dead_credential(failure, version) is not None
+
+
+def _dead_credential(failure: Failure, version: SecretVersion) -> SecretVersion | None:
+    """Return another secret's credential that the failed tasks had, and that is or may be dead."""
+    updated = {change.secret: change.version for change in failure.changes}
+    for name, binding in failure.rollout.bindings.items():
+        # After Swarm's rollback the spec no longer has the versions of the failed tasks.
+        credential = updated.get(name, binding.current)
+        if name == version.secret or credential is None:
+            continue
+        if credential.id in binding.target.ended:
+            return credential
+        if credential == binding.current and binding.may_be_lost:
+            return credential
+    return None
+
+
 def _proven(failure: Failure, version: SecretVersion) -> bool:
     return version.is_proved_for(failure.rollout.service.id)
 
@@ -95,13 +115,8 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
     return False
 
 
-def _unhealthy_before(failure: Failure, version: SecretVersion) -> bool:
-    """Match also if another credential has ended: running tasks may outlast that, new ones not."""
-    if any(change.record.unhealthy for change in failure.changes):
-        return True
-    updated = {version.secret, *(change.secret for change in failure.changes)}
-    bindings = failure.rollout.bindings.values()
-    return any(_may_have_ended(binding) and binding.name not in updated for binding in bindings)
+def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:
+    return any(change.record.unhealthy for change in failure.changes)
 
 
 def _may_have_ended(binding: Binding) -> bool:
@@ -140,6 +155,7 @@ RULES: Sequence[tuple[Callable[[Failure, SecretVersion], bool], Blameless | By]]
     (_node_lost, Blameless.NODE_LOST),
     (_never_started, Blameless.NEVER_STARTED),
     (_template_changed, Blameless.TEMPLATE_CHANGED),
+    (_locked_out, Blameless.LOCKED_OUT),
     (_reverted_with_a_candidate, Blameless.BYSTANDER),
     (_proven, Blameless.PROVEN),
     (_cure_may_be_waiting, By.SUSPECT),
@@ -183,10 +199,30 @@ def judge(failure: Failure) -> None:
             case Blameless.TEMPLATE_CHANGED:
                 why = f"somebody else changed {service.name} during its roll ({failure.why})"
                 rollout.hold(binding.held(Reason.CHANGED_MEANWHILE, why))
+            case Blameless.LOCKED_OUT:
+                _await_credential(failure, version)
             case Blameless.PROVEN:
                 _blame_service(failure, change)
             case _:
                 _quarantine(failure, version, outcome)
+
+
+def _await_credential(failure: Failure, version: SecretVersion) -> None:
+    """Blame nothing: the version is judged once the service has a working credential."""
+    rollout, credential = failure.rollout, _dead_credential(failure, version)
+    assert credential  # noqa: S101 - its rule has matched
+    message = (
+        f"{failure.why}; that says nothing about {version.docker_name} while the credential of"
+        f" {credential.docker_name} does not work"
+    )
+    rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)
+    if not failure.reverted:
+        return  # the replacement of the credential joins the open rollout
+    dead = rollout.bindings[credential.secret]
+    is_superseded = rollout.bindings[version.secret].wanted != version
+    if dead.current != credential or dead.swap or is_superseded:
+        # The record must go first, or the next update's failure would count against it too.
+        records.start_over(rollout, version, Reason.SUPERSEDED, message)
 
 
 def _quarantine(failure: Failure, version: SecretVersion, by: By) -> None:
@@ -289,7 +325,7 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
         rollout.cut_short = change.is_intact(rollout.service)
         if change.version.good:
             continue
-        exited_tasks = irregular_exits(rollout.service, change.version, rollout.context)
+        exited_tasks = _exits_with_working_credentials(rollout, change.version)
         if len(exited_tasks) > 1:
             failed.append(change)
             failed_tasks += exited_tasks
@@ -300,6 +336,16 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
         error = last_error(failed_tasks, frozenset(change.version.id for change in failed))
         why = f"its tasks failed between deploys; a task reported: {error}"
         judge(Failure(rollout, failed, why, reverted=True))
+
+
+def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVersion) -> list[Task]:
+    """Return the irregular exits on a version that no other secret's dead credential explains."""
+    ended_ids: set[str] = set()
+    for binding in rollout.bindings.values():
+        if binding.name != version.secret:
+            ended_ids |= binding.target.ended
+    exits = irregular_exits(rollout.service, version, rollout.context)
+    return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
 
 def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
