@@ -55,6 +55,8 @@ rollout:
   on_failure: service
   on_unchanged: roll        # or skip: no restart for a KV version that changes no file of a service
   on_drift: repair          # or hold: a service that somebody moved away stays there until the next version
+  on_finished_job: hold     # or scale_to_zero: a finished job is updated and scaled to 0, and runs at the next deploy
+  # services: {"shop_queue_*": {kind: worker}}   # server, worker or job, where the bridge's guess is wrong
   # canary: [shop_worker]   # these get a new version first; the others follow once it is good there
   # waves: [[shop_api], ["shop_*"]]   # then list by list; unlisted services come last
   # windows:                # absent: always. Rolls begin in these only; rollbacks and expiring credentials do not wait

@@ -19,7 +19,7 @@ from bridge.model.versions.source import Identity
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Watch:
-    """The task history of one service during a rollout.
+    """What this process has observed of one service's tasks during a rollout.
 
     Unrelated to ``loop.watch.Watch``, which observes Vault and the swarm.
 
