@@ -57,8 +57,8 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Write all secrets for a spreadsheet": "vault-bridge list --csv > secrets.csv",
     },
     "wait": {
-        "After `vault kv put`, wait until the former key may be revoked": (
-            "vault-bridge wait secret/shop/api --until unused"
+        "After `vault kv put` has printed version 7, wait until the former key may be revoked": (
+            "vault-bridge wait secret/shop/api --version 7 --until unused"
         ),
         "Require two swarms to run version 7": (
             "vault-bridge wait secret/shop/api --version 7 --instance berlin --instance paris"
