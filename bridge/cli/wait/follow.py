@@ -123,7 +123,10 @@ def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
         return "No task had a former value, so nothing may be revoked."
     if goal.is_request or goal.current is None:
         return f"The former credential, {values}, is no longer needed."
-    return f"The former value is no longer needed: {values} may be revoked."
+    note = f"The former value is no longer needed: {values} may be revoked."
+    if any(v.result == Result.DONE and not v.frees for v in verdicts.values()):
+        note += " Revoke only the fields that have changed: others may still be in use."
+    return note
 
 
 def _is_final(verdict: Verdict, lasted: float, time_left: float) -> bool:

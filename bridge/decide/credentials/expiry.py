@@ -71,7 +71,9 @@ def _moving_services(decided: Decision) -> set[tuple[str, str]]:
 def _blocking_holds(holds: Iterable[Hold]) -> dict[tuple[str, str], _Cause]:
     """Return the holds that neither time nor an expiry lifts, by secret and service."""
     return {
-        (hold.secret, hold.service): _Cause(hold.message, hold.cause or hold.reason)
+        (hold.secret, hold.service): _Cause(
+            f"{hold.reason}: {hold.message}", hold.cause or hold.reason
+        )
         for hold in holds
         if not hold.waits and hold.reason not in _YIELD_TO_EXPIRY | _HOLD_UP_NOTHING
     }

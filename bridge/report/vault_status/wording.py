@@ -145,6 +145,8 @@ def overdue(status: SecretStatus) -> str:
 def still_valid(status: SecretStatus) -> str:
     """Return a summary's suffix on former certificates, which work for whoever has their key."""
     former = [certificate for certificate in status.certificates if certificate.former]
+    if status.lost:  # the summary says that the one in use is not valid
+        former = [c for c in former if c.version != status.running_version]
     if not former:
         return ""
     last, *others = former
