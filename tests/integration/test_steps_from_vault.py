@@ -1,0 +1,128 @@
+"""A user who has only Vault follows each step that `wait` and `list` print."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import closing
+
+import pytest
+
+from tests.docs.pages import bash, tools
+from tests.integration.test_certificates import _FILES, _new_issuer, _section, _served
+from tests.integration.test_certificates import pki as pki  # noqa: PLC0414 - a fixture
+from tests.support.granted import grant
+from tests.support.leases import ASKS, LeasedDatabase
+from tests.support.processes import eventually
+
+pytestmark = pytest.mark.delivery
+
+
+def as_user(lab, script, code=0):
+    """Run a script with Vault's address and token, and nothing of Docker or the configuration."""
+    environ = {"PATH": tools(lab.folder), "HOME": str(lab.folder), "DOCKER_HOST": "unix:///none"}
+    environ |= {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
+    output = bash(script, lab.folder, environ, code)
+    print(f"$ {script}\n{output}")
+    return output
+
+
+def with_status(lab):
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    vault = lab.vault_settings() or {"address": lab.vault_address, "auth": auth}
+    lab.settings(vault=vault | {"status": {"mount": lab.mount}})
+
+
+def wait(lab, path, *flags, code=0):
+    command = f"vault-bridge wait {lab.mount}/{path} --status {lab.mount}/bridge-status"
+    return as_user(lab, f"{command} --until unused --timeout 200s {' '.join(flags)}", code)
+
+
+def row(lab):
+    """Return the first row of `list`; empty if there is none yet."""
+    login = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
+    result = lab.run("list", "--status", f"{lab.mount}/bridge-status", "--json", code=None, **login)
+    return next(iter(json.loads(result.stdout or "{}").get("secrets", ())), {})
+
+
+def vault_command(step):
+    (command,) = re.findall("`(vault .*?)`", step)
+    return command
+
+
+def test_a_value_in_kv(lab):
+    lab.rotate("db", user="shop")
+    lab.secret("password", {"api": {"target": "password"}}, kv={"path": "db"})
+    lab.secret("user", {"api": {"target": "user"}}, kv={"path": "db", "field": "user"})
+    lab.service("api", replicas=1)
+    lab.settings(retain={"versions": 3})
+    with_status(lab)
+    lab.start().wait_for("good")
+    eventually(lambda: row(lab).get("state") == "Synced")
+    assert "nothing may be revoked" in wait(lab, "db")
+
+    as_user(lab, f"vault kv put -field=version {lab.mount}/db password=second")
+    output = wait(lab, "db", "--version 2", code=3)
+    assert "FieldMissing" in output
+    assert "Timed out" not in output
+
+    (lab.folder / "fields.json").write_text('{"password": "second", "user": "shop"}')
+    as_user(lab, re.search("`(vault kv put .*?)`", output)[1])
+    assert "may be revoked" in wait(lab, "db", "--version 3")
+    assert json.loads(wait(lab, "db", "--json 2>/dev/null"))["may_revoke"] == ["v1"]
+
+
+def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
+    with closing(LeasedDatabase(lab, postgres, database)) as leased:
+        lab.vault.policy(lab.name("swarm-bridge"), with_status_rights(lab))
+        path = f"{database.mount}/roles/app"
+        role = lab.vault.get(path) | {"revocation_statements": ['DROP ROLE IF EXISTS "{{name}}"']}
+        lab.vault.put(path, **role | {"renew_statements": ["SELECT 1"]})  # no VALID UNTIL
+        lab.service("api", replicas=1)
+        lab.start()
+        leased.settle_on(1)
+        user, _ = leaked = leased.credential()
+        postgres.execute(
+            f'CREATE TABLE loot (); ALTER TABLE loot OWNER TO "{user}"', database=database.name
+        )
+
+        as_user(lab, f"vault kv put -field=version {lab.mount}/{ASKS} why=leaked")
+        output = wait(lab, ASKS, "--version 2", code=3)
+        assert leased.can_login(leaked)
+        assert "Do not revoke" not in output
+        (step,) = re.findall("^To do: (.*)", output, re.MULTILINE)
+        assert user in step
+
+        postgres.execute("ALTER TABLE loot OWNER TO CURRENT_USER", database=database.name)
+        as_user(lab, vault_command(step))
+        assert not leased.can_login(leaked)
+        eventually(lambda: "ended" in leased.labels().get(1, {"ended": ""}))
+        assert "v1, is no longer needed" in wait(lab, ASKS, "--version 2")
+
+
+def with_status_rights(lab):
+    with_status(lab)
+    return lab.json("policy")["policies"]["swarm-bridge"].replace(
+        "role/swarm-bridge/", "role/bridge/"
+    )
+
+
+def test_a_revoked_issuer(lab, pki):
+    lab.service("web")
+    as_user(lab, f"vault patch -field=issuer_ref {pki}/roles/web issuer_ref=first")
+    lab.issued("tls", {"web": {}}, pki=_section(pki), files=_FILES)
+    grant(lab, status={"mount": lab.mount})
+    lab.start().wait_for("good")
+    _new_issuer(lab, pki, "second")
+
+    as_user(lab, f"vault write -f -field=revocation_time {pki}/issuer/first/revoke")
+    eventually(lambda: row(lab).get("to_do"))
+    as_user(lab, f"vault-bridge list --status {lab.mount}/bridge-status", code=3)
+    held = row(lab)
+    assert not re.search("will expire|still valid", held["summary"])
+    assert held["expires"] is None
+
+    as_user(lab, vault_command(held["to_do"]).replace("ISSUER", "second"))
+    eventually(lambda: (row(lab)["state"], row(lab)["running_version"]) == ("Synced", 2))
+    as_user(lab, f"vault-bridge list --status {lab.mount}/bridge-status")
+    assert _served(lab).issuer.rfc4514_string() == "CN=second"

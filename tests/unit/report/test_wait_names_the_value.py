@@ -1,0 +1,148 @@
+"""`wait` says which value may be revoked, and ends when waiting is in vain."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.cli.wait.follow import conclusion, exit_code, follow, freed_values
+from bridge.model.cycle.actions import MintGeneration
+from bridge.model.stored.requests import Request
+from bridge.model.stored.since import Since
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import KvDocument, KvVersion
+from bridge.model.versions.labels import REQUESTS_AFTER, SAME, SINCE, UNUSED
+from bridge.report.vault_status.documents import Index, Version
+from bridge.report.vault_status.verdict import Goal, Result, Verdict, judge
+from tests.support.builders import (
+    BORN,
+    NOW,
+    PATH,
+    actions_of,
+    created,
+    desired_of,
+    document,
+    generation_secret,
+    leased,
+    leased_world,
+    secret_of,
+    service_of,
+    world_of,
+)
+from tests.unit.decide.credentials import test_static as static
+from tests.unit.report.test_advice_and_rows import instance_of
+from tests.unit.report.test_wait import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of
+
+
+def waited(world, number, age=5.0):
+    version = Version(number, created(number))
+    verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
+    assert exit_code(verdicts) == 0
+    goal = Goal(str(PATH), version, version, True, age=age)
+    return freed_values(verdicts), list(conclusion(goal, verdicts))
+
+
+def only(*secrets, current):
+    return world_of(document(current), secrets, [service_of("api", secrets[-1].name)])
+
+
+ROTATED = {SINCE: Since(3, created(3), rotated=True).write()}
+
+
+@pytest.mark.parametrize(
+    ("world", "number", "freed"),
+    [
+        (swarm(BAKED, on=1), 1, []),
+        (only(secret_of(3, labels=BAKED), current=3), 3, []),
+        (swarm(RETIRED, BAKED), 2, ["v1"]),
+        (swarm(RETIRED, FAILED | {UNUSED: BORN}, BAKED, on=3), 3, ["v1"]),
+        (swarm(RETIRED, RETIRED, BAKED | {SAME: "id-db_v1"}, on=3), 3, ["v2"]),
+        (only(secret_of(3, labels=BAKED | ROTATED), current=3), 3, ["the one in use before v3"]),
+    ],
+    ids=["first", "first mirrored", "rotation", "after a failure", "kv rollback", "pruned"],
+)
+def test_the_former_version_is_named_if_there_is_one(world, number, freed):
+    values, (line,) = waited(world, number)
+    assert values == freed
+    assert f"v{number} of {PATH}, written 5s ago" in line
+    assert ("nothing may be revoked" in line) == (not freed)
+    assert ("no longer needed" in line) == bool(freed)
+
+
+def test_a_number_from_before_the_path_was_deleted_is_not_named():
+    old = secret_of(1, labels=RETIRED, born="2026-01-01T00:00:00Z")
+    old = replace(old, id="id-old", name="old")
+    assert waited(only(old, secret_of(2, labels=BAKED), current=2), 2)[0] == [
+        "the one in use before v2"
+    ]
+
+
+def test_a_write_that_is_not_recent_is_said_first():
+    _, (first, second) = waited(swarm(RETIRED, BAKED), 2, age=3 * 86400)
+    assert "not recent" in first
+    assert "3d ago" in first
+    assert "v1 may be revoked" in second
+
+
+@pytest.mark.parametrize(
+    ("other", "seconds"),
+    [
+        (Verdict(Result.HELD, "a field is missing"), 3),
+        (Verdict(Result.HELD, "the window opens soon", ends_in=0), 99),
+        (Verdict(Result.DONE, ""), 100),
+    ],
+)
+def test_a_former_value_is_not_awaited_while_another_secret_is_held(other, seconds):
+    second = Version(2, created(2))
+    verdicts = {("x", "a"): verdict_of(status_of(swarm(BAKED, BAKED)), second, second)}
+    verdicts["x", "b"] = other
+    slept = []
+    result = follow(lambda: verdicts, 100, lambda _: None, lambda: sum(slept), slept.append)
+    assert exit_code(result) == 3
+    assert seconds <= sum(slept) <= seconds + 1
+
+
+def requested_at(*times):
+    versions = {n: KvVersion(timestamp(at)) for n, at in enumerate(times, 1)}
+    return KvDocument(BORN, len(times), versions)
+
+
+@pytest.mark.parametrize(("answers", "results"), [(True, ["done", "rolling"]), (False, None)])
+def test_a_request_is_answered_by_its_label_whatever_the_time_of_issue(answers, results):
+    requests = requested_at(NOW - 50, NOW - 10)
+    first = Request(str(PATH), 1, requests.versions[1].created)
+    credential = generation_secret(1, labels=first.label if answers else {}, age=100)
+    world = leased_world([credential], [service_of("api", "db_v1")])
+    world = replace(world, vault=replace(world.vault, paths={**world.vault.paths, PATH: requests}))
+    status = status_of(world, desired_of(secrets=[leased("api", rotate_on=PATH)]))
+    instance = instance_of(index=Index({str(PATH): ("db",)}, (), {}), secrets={"db": status})
+    earlier, later = (Version(n, v.created) for n, v in requests.versions.items())
+    goals = (Goal(str(PATH), wanted, later, is_request=True) for wanted in (earlier, later))
+    assert [judge(goal, instance)["db"].result for goal in goals] == (results or ["rolling"] * 2)
+
+
+@pytest.mark.parametrize("engine_ahead", [-3600, 0, 3600])
+@pytest.mark.parametrize("written_since", [False, True])
+def test_the_engines_clock_does_not_decide_on_a_static_roles_request(engine_ahead, written_since):
+    ages, desired = {"a": 1e6, "b": 1e6}, static.configured(rotate_on=PATH)
+
+    def issued(world, requests):
+        vault = replace(world.vault, paths={**world.vault.paths, PATH: requests})
+        return actions_of(static.planned(replace(world, vault=vault), desired), MintGeneration)
+
+    (first,) = issued(static.world(ages), requested_at(NOW - 600))
+    password = static.password(1, "a", 1e6, requests_after=first.labels[REQUESTS_AFTER])
+    world = static.world(ages, replace(password, created=NOW - 300 + engine_ahead), on="db_v1")
+    requests = requested_at(NOW - 600, *[NOW - 100] * written_since)
+    assert len(issued(world, requests)) == written_since
+
+
+def test_a_field_that_stays_is_not_freed_with_the_others():
+    second = Version(2, created(2))
+    verdicts = {
+        ("x", "password"): Verdict(Result.DONE, "", frees="v1"),
+        ("x", "user"): Verdict(Result.DONE, ""),
+    }
+    (line,) = conclusion(Goal(str(PATH), second, second, True), verdicts)
+    assert "only the fields that have changed" in line
