@@ -1,12 +1,14 @@
-"""Reports the jobs that hold the switch of an alias, and those that a deploy will run again."""
+"""Reports how services whose tasks exit by design affect a rotation: jobs and workers."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 
@@ -25,6 +27,21 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
             yield Finding(Level.NOTE, service.name, _rerun_message(service))
         elif service.stays_held and aliases:
             yield Finding(Level.WARNING, service.name, _hold_message(service, aliases))
+
+
+def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Finding]:
+    """Warn if Swarm would roll a worker back for exiting; ``raw`` is its service as listed."""
+    service = history.service
+    if (raw["Spec"].get("UpdateConfig") or {}).get("FailureAction") != "rollback":
+        return
+    runs = [run for runs in history.runs_by_slot() for run in runs]
+    if any(run.seconds <= service.monitor for run in runs):
+        message = (
+            f"its tasks exit with 0 within `update_config.monitor` ({service.monitor:g} s), so"
+            " Swarm rolls back every rollout, and no rotation ends: use"
+            " `update_config: {failure_action: pause}`"
+        )
+        yield Finding(Level.WARNING, service.name, message)
 
 
 def _rerun_message(service: Service) -> str:

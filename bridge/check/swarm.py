@@ -11,12 +11,13 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge.check.adoption import hold_message, with_file_warning
-from bridge.check.jobs import check_jobs
+from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
 from bridge.decide.services.files import files_of
+from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.versions.adoption import never_adopted
 from bridge.decide.versions.target import missing_service
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
@@ -246,7 +247,12 @@ def _check_services(
             if service.id not in advised:
                 advised.add(service.id)
                 named = aliases.get(service.name, ())
-                yield from _check_spec(service, raw, images, nodes, timeout, aliases=named)
+                is_worker = seems_a_worker(service, view)
+                yield from _check_spec(
+                    service, raw, images, nodes, timeout, aliases=named, is_worker=is_worker
+                )
+                if is_worker:
+                    yield from check_worker(view.history_of(service), raw)
     yield from check_stacks(desired, view)
     yield from check_aliases(desired, view)
     yield from check_jobs(desired, view)
@@ -260,6 +266,7 @@ def _check_spec(
     timeout: float,
     *,
     aliases: Sequence[str],
+    is_worker: bool,
 ) -> Iterator[Finding]:
     """Report a service's own settings that endanger its rollouts, or the swarm."""
     if FRAME in raw["Spec"]["TaskTemplate"]:
@@ -277,7 +284,16 @@ def _check_spec(
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
     image = (images or {}).get(_image_name(raw))
     looked, tasks = images is not None, service.desired_tasks
-    for warning in advice(raw, image, looked=looked, tasks=tasks, timeout=timeout, aliases=aliases):
+    warnings = advice(
+        raw,
+        image,
+        looked=looked,
+        tasks=tasks,
+        timeout=timeout,
+        aliases=aliases,
+        is_worker=is_worker,
+    )
+    for warning in warnings:
         yield Finding(Level.WARNING, service.name, warning)
 
 

@@ -337,7 +337,7 @@ def _roll_change(
     swaps = action.swaps
     return Change(
         kind=ChangeKind.ROLL,
-        summary=", ".join(swap.summary for swap in swaps),
+        summary=action.changes,
         reason=action.reason,
         why=action.why,
         secrets=tuple(swap.secret for swap in swaps),

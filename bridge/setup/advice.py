@@ -31,6 +31,7 @@ def advice(
     tasks: int = 0,
     timeout: float = inf,
     aliases: Sequence[str] = (),
+    is_worker: bool = False,
 ) -> Iterator[str]:
     """Yield each setting that may interrupt the service during a roll, with its remedy.
 
@@ -41,12 +42,15 @@ def advice(
         tasks: How many tasks it has, if it is a global service.
         timeout: ``rollout.timeout`` in seconds.
         aliases: The aliases that its stack's file may name for it.
+        is_worker: Whether its tasks exit with 0 by design.
     """
     spec = service["Spec"]
     update: Json = spec.get("UpdateConfig") or {}
     start_first = update.get("Order") == "start-first"
     tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
     yield from _shared_data_advice(spec, tasks)
+    if is_worker:
+        return  # it is down between runs anyway, and Swarm's rollback would undo every update
     # An UpdateConfig without Parallelism has 0, which means all tasks.
     parallelism = update.get("Parallelism", 0) if update else 1
     if tasks and not start_first and not 0 < parallelism < tasks:

@@ -64,6 +64,7 @@ def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab
     timer = "grep -q poison /run/secrets/key && exit 3; sleep 0.5"
     on_the_first_version(lab, timer, delay=3600, action="pause")
     eventually(lambda: exits(lab))
+    assert "failure_action" not in lab.cli("check")  # a rollback by Swarm would undo each update
     lab.settings(rollout={"bake": "3s", "timeout": "1h"})
     enable(lab, lab.mount)
     lab.start()
@@ -73,6 +74,14 @@ def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab
 
     lab.vault.write(lab.mount, "key", password="poison")
     wait(lab, code=Exit.ROLL_FAILED)
+
+
+def test_check_warns_of_a_timer_that_swarm_would_roll_back(lab):
+    on_the_first_version(lab, "true", delay=3600)
+    eventually(lambda: exits(lab))
+    update = {"FailureAction": "rollback", "Monitor": 60 * 10**9}
+    lab.swarm.update_service(lab.name("api"), lambda spec: spec["UpdateConfig"].update(update))
+    assert "failure_action: pause" in lab.cli("check")
 
 
 def test_a_crash_loop_without_task_history_is_found_before_the_timeout(lab):

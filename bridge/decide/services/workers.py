@@ -94,6 +94,15 @@ def runs_of(service: Service, context: Context) -> Runs:
     )
 
 
+def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
+    """Return whether advice should take a service for a worker, even before its first rollout."""
+    runs_by_slot = swarm.history_of(service).runs_by_slot()
+    if _is_worker(service, swarm.latest_record(service), runs_by_slot):
+        return True
+    is_guessed = not service.exits and service.declared is None
+    return is_guessed and _is_plainly_a_worker(service, runs_by_slot)
+
+
 def _is_worker(
     service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[Run]]
 ) -> bool:

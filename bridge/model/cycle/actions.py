@@ -334,10 +334,13 @@ class RollService:
     @property
     def summary(self) -> str:
         """One line that describes the action."""
+        return f"roll service {self.service_name}: {self.changes}"
+
+    @property
+    def changes(self) -> str:
+        """A description of all that the update changes."""
         moves = ", ".join(swap.summary for swap in self.swaps)
-        if self.scales_to_zero:
-            moves += ", and scale it to 0"
-        return f"roll service {self.service_name}: {moves}"
+        return f"{moves}, and scale it to 0" if self.scales_to_zero else moves
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -6,8 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.forecast import foresee
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Kind
@@ -56,6 +58,12 @@ def test_a_finished_job_is_updated_and_scaled_to_0_in_one_write(service):
     (roll,) = actions_of(plan_of(*scene(service)), RollService)
     assert (roll.scales_to_zero, roll.job_index) == (True, service.index)
     assert [swap.to_name for swap in roll.swaps] == ["db_v2"]
+
+
+def test_a_plan_shows_the_new_count():
+    desired, world = scene()
+    (change,) = foresee(desired, world, plan_of(desired, world), Memory(), NOW).changes
+    assert "scale it to 0" in change.summary
 
 
 @pytest.mark.parametrize(
