@@ -192,6 +192,22 @@ def restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service]:
     return [services[name] for name in sorted(services)]
 
 
+def adopted_value_runs(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+    """Return whether a task may still have an adopted secret that a switch has removed.
+
+    No version stands for that value, so such a task shows only by a Docker secret that is gone.
+    """
+    for version in versions:
+        if version.id not in swarm.aliased_ids:
+            continue
+        for service in swarm.services_by_secret.get(version.id, ()):
+            for task in swarm.tasks_by_service.get(service.id, ()):
+                is_behind = task.unfinished and version.id not in task.secret_ids
+                if is_behind and not task.secret_ids <= swarm.secret_by_id.keys():
+                    return True
+    return False
+
+
 def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool:
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:
