@@ -50,10 +50,11 @@ def _can_switch(name: str, aliases: Aliases, on_alias: Sequence[ServiceRollout])
 
 
 def _send_alone(rollout: ServiceRollout, name: str) -> None:
-    """Exempt an update from ``max_in_flight``, and keep other secrets' changes out of it."""
+    """Exempt an update from ``max_in_flight``, and keep other secrets' candidates out of it."""
     rollout.frees_alias = True
     message = f"waits until the alias of {name} is switched"
-    others = (binding for binding in rollout.ready if binding.name != name)
+    # A good version that leaves its alias too saves a restart, and a wait for this update's bake.
+    others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
     rollout.defer([other.held(Reason.WAITING_FOR_TURN, message, waits=True) for other in others])
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from bridge.decide.versions.aliases import adopted_value_runs
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import failed_lately, may_crash_on, needed_values
 from bridge.model.cycle.actions import Annotate, Chain
@@ -52,6 +53,8 @@ def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
         return []
     if swarm.hand_made_under_alias(target.secret):
         return []  # any deploy may bring its value, which may be the former one
+    if adopted_value_runs(target.own, swarm):
+        return []
     current = newest.identity, target.current  # after a restore these may be two
     unmarked = [version for version in older if _needs_unused_mark(version, current)]
     if newest.good:
