@@ -113,8 +113,10 @@ class Site:
         self.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}\n  db_password:\n")
         self.sh("vault-bridge adopt app_mail")
         eventually(lambda: self.refusals() == ["owner"])  # the running guard lacks the entry
-        self.sh("vault-bridge deploy && vault-bridge sync")
-        assert "vault-bridge.adopted" in self.swarm.secret("app_mail")["Spec"]["Labels"]
+        self.sh("vault-bridge deploy")
+        eventually(
+            lambda: "vault-bridge.adopted" in self.swarm.secret("app_mail")["Spec"]["Labels"]
+        )
         assert self.swarm.references("shop_mail") == {"key": "app_mail"}
 
     def runs_on_the_alias(self):
