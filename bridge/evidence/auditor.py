@@ -202,7 +202,7 @@ class Auditor:
 
     def _record_stuck_leases(self, plan: Plan, world: World) -> None:
         self._stuck_ids.intersection_update(world.swarm.mirror_by_id)
-        for version, message in stuck_leases(plan, world):
+        for version, message in stuck_leases(plan, world, self._clock()):
             if version.id not in self._stuck_ids:
                 self._stuck_ids.add(version.id)
                 self._record(failed_revocation(self._author, version, message, self._clock()))

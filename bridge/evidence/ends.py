@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from bridge.model.cycle.actions import Action, Annotate, MintGeneration
+from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -13,10 +13,15 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
 
 
-def end_fields(action: Action, instance: str, world: World) -> dict[str, object]:
-    """Return the fields on validity for the record of an action that was carried out."""
-    if isinstance(action, MintGeneration):
-        versions = world.swarm.mirrors_of(instance, action.secret)
+def end_fields(
+    action: Action, versions: Iterable[SecretVersion], world: World
+) -> dict[str, object]:
+    """Return the fields on validity for the record of an action that was carried out.
+
+    Args:
+        versions: Those of the secret that the record is about.
+    """
+    if isinstance(action, MintGeneration | RollService):
         invalid = sorted(v.identity.version for v in versions if _is_invalid(v, action, world))
         # Without the field, a reader takes this reason for the end of the previous generation.
         return {"invalid": invalid} if invalid or action.reason == Reason.LEASE_VANISHED else {}
@@ -27,12 +32,17 @@ def end_fields(action: Action, instance: str, world: World) -> dict[str, object]
     return {}
 
 
-def _is_invalid(version: SecretVersion, issue: MintGeneration, world: World) -> bool:
+def _is_invalid(version: SecretVersion, action: MintGeneration | RollService, world: World) -> bool:
     """Return whether a credential that is not marked as ended is known not to work."""
     leased = version.leased
     if leased is None or leased.ended:
         return False
-    if issue.role and (version.identity.source, leased.role) == (issue.source, issue.role):
+    own_role = version.identity.source, leased.role
+    if (
+        isinstance(action, MintGeneration)
+        and action.role
+        and own_role == (action.source, action.role)
+    ):
         return True  # a static role has one password
     # A certificate of a revoked issuer is dead too, but only some clients refuse it.
     if (leased.dead and not leased.serial) or version.id in world.refused_logins:
@@ -57,7 +67,7 @@ def _is_given_up(version: SecretVersion, world: World) -> bool:
     return has_lease or swarm.is_shared(version.id)
 
 
-def stuck_leases(plan: Plan, world: World) -> Iterator[tuple[SecretVersion, str]]:
+def stuck_leases(plan: Plan, world: World, now: float) -> Iterator[tuple[SecretVersion, str]]:
     """Yield each version whose lease Vault fails to revoke, with the message.
 
     No action fails then: Vault has accepted the request, and tries by itself.
@@ -68,5 +78,5 @@ def stuck_leases(plan: Plan, world: World) -> Iterator[tuple[SecretVersion, str]
             continue
         lookup = world.vault.generations.get(version.id)
         lease = lookup.lease if lookup else None
-        if isinstance(lease, Life) and (lease.failed or lease.ends <= world.swarm.as_of):
+        if isinstance(lease, Life) and (lease.failed or lease.ends <= now):
             yield version, hold.message

@@ -121,7 +121,7 @@ def acts_of(outcome: Outcome, author: Author, world: World, at: float) -> Iterat
             approved_by=_approved_by(fact, versions, world) if event == Event.ROLLING else None,
             tasks=tasks_of(fact.service, versions, world.swarm) if _lists_tasks(action) else None,
         )
-        yield body | end_fields(action, author.instance, world) if done else body
+        yield body | end_fields(action, versions, world) if done else body
         if outcome.set_aside:
             yield author.body(
                 at,

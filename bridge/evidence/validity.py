@@ -92,6 +92,8 @@ class Validity:
             self.untracked = True
         elif act in _ENDS or (act == Event.PRUNED and not self.untracked):
             self.end(at)  # no credential is pruned before its end, whose record a crash may lose
+        elif act == Event.LEASE_SHORTENED:
+            self.ended = None  # a standby that lagged has missed it before
         elif act == Event.LEASE_REVOKED and self.revoked is None:
             self.revoked = at
         elif act in (Event.MIRRORED, Event.UNUSED) and self.has_end is None:
@@ -140,18 +142,22 @@ class Validities:
         validity.take(record, at)
         if is_created and self._issues is None:
             self._issues = act == Event.MINTED
-        if is_created and act == Event.MINTED:
-            for lost in _lost_before(record, number):
+        if record.get("outcome") == "done":
+            for lost in _seen_invalid(record, number):
                 self._latest(lost, at).end(at)
 
     def _latest(self, number: int, at: float) -> Validity:
         return self._by_number.setdefault(number, [Validity(version=number, since=at)])[-1]
 
 
-def _lost_before(minted: Record, number: int) -> list[int]:
-    """Return the versions that were invalid when a generation was issued."""
-    invalid = minted.get("invalid")
+def _seen_invalid(record: Record, number: int) -> list[int]:
+    """Return the versions that were invalid when a generation was issued or rolled out."""
+    invalid = record.get("invalid")
     if isinstance(invalid, list):
         return [version for version in invalid if isinstance(version, int)]
     # Earlier releases only give the reason for the new generation.
-    return [number - 1] if minted.get("reason") == Reason.LEASE_VANISHED else []
+    replaces_lost = (record.get("act"), record.get("reason")) == (
+        Event.MINTED,
+        Reason.LEASE_VANISHED,
+    )
+    return [number - 1] if replaces_lost else []

@@ -9,7 +9,7 @@ import pytest
 from bridge.evidence.ends import end_fields, stuck_leases
 from bridge.evidence.histories import histories_of
 from bridge.evidence.reader import RecordFilter
-from bridge.model.cycle.actions import Annotate, MintGeneration
+from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.text.times import timestamp
@@ -142,11 +142,31 @@ DESIRED = desired_of(secrets=[leased("api")])
 EXPIRED = Life(started=NOW - 500, ends=NOW - 60, granted=60.0, renewed=True)
 
 
+def _fields(action, world):
+    return end_fields(action, world.swarm.mirrors, world)
+
+
+def test_a_rollout_names_a_credential_that_was_lost_after_its_successor_was_issued():
+    lookups = {"db_v1": GenerationView(NOW, Gone(), Gone())}
+    versions = [generation_secret(1), generation_secret(2, good=False)]
+    services = [service_of("api", "db_v1")]
+    (roll,) = actions_of(plan_of(DESIRED, leased_world(versions, services)), RollService)
+    assert _fields(roll, leased_world(versions, services)) == {}
+    assert _fields(roll, leased_world(versions, services, lookups)) == {"invalid": [1]}
+
+    minted, rolling, *rest = rollout(2, 10)
+    records = [*rollout(1, 0), minted, rolling | {"invalid": [1]}, *rest]
+    assert windows(records)[1] == []
+    assert windows([*records, record("lease_shortened", 1, 12)])[1] == [(10, None)]
+
+
 def test_a_lease_that_outlives_its_expiry_is_a_failed_revocation():
     one = generation_secret(1, labels={RETIRING: timestamp(NOW - 99)})
     lookups = {"db_v1": GenerationView(NOW, EXPIRED, EXPIRED)}
     world = leased_world([one, generation_secret(2)], [service_of("api", "db_v2")], lookups)
-    assert [version.id for version, _ in stuck_leases(plan_of(DESIRED, world), world)] == [one.id]
+    cached = replace(world, swarm=replace(world.swarm, as_of=NOW - 90))  # a quiet swarm is not read
+    stuck = stuck_leases(plan_of(DESIRED, world), cached, NOW)
+    assert [version.id for version, _ in stuck] == [one.id]
 
 
 def test_a_new_generation_names_only_credentials_that_were_seen_invalid():
@@ -155,14 +175,14 @@ def test_a_new_generation_names_only_credentials_that_were_seen_invalid():
         return leased_world([generation_secret(1)], [service_of("api", "db_v1")], lookups)
 
     (issue,) = actions_of(plan_of(DESIRED, observed(EXPIRED)), MintGeneration)
-    assert end_fields(issue, "default", observed(EXPIRED)) == {"invalid": []}
-    assert end_fields(issue, "default", observed(Gone())) == {"invalid": [1]}
+    assert _fields(issue, observed(EXPIRED)) == {"invalid": []}
+    assert _fields(issue, observed(Gone())) == {"invalid": [1]}
     locked = replace(observed(EXPIRED), refused_logins={"id-db_v1": "it is locked"})
-    assert end_fields(issue, "default", locked) == {"invalid": [1]}
+    assert _fields(issue, locked) == {"invalid": [1]}
 
 
 @pytest.mark.parametrize(("lease", "fields"), [(Gone(), {}), (EXPIRED, {"unconfirmed": True})])
 def test_an_end_is_confirmed_only_by_a_lookup(lease, fields):
     world = leased_world([generation_secret(1)], [], {"db_v1": GenerationView(NOW, lease, lease)})
     mark = Annotate.on(world.swarm.mirrors[0], reason=Reason.CREDENTIAL_ENDED, why="")
-    assert end_fields(mark, "default", world) == fields
+    assert _fields(mark, world) == fields

@@ -12,12 +12,15 @@ import pytest
 from prometheus_client.openmetrics import parser as openmetrics
 from prometheus_client.parser import text_string_to_metric_families
 
+from bridge.decide.unchecked import with_unchecked
 from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService, Tend, TendGeneration
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport
+from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import Vitals
@@ -347,3 +350,20 @@ def test_certificate_expiry_is_that_of_the_running_version(bridge: Bridge) -> No
     bridge.cycle(desired_of(secrets=[leased("api", role=REVOKES)]), world)
     expires = bridge.scrape()["vault_bridge_certificate_expires_timestamp_seconds"]
     assert expires == {("db",): NOW + 9 * HOUR}
+
+
+def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge) -> None:
+    world, name = leased_world([generation_secret(1)], [API]), "vault_bridge_credential_unchecked"
+    bridge.cycle(desired_of(secrets=[leased("api")]), world)
+    assert name not in bridge.scrape()
+    precheck = Precheck(engine=Engine.MYSQL, host="db", port=3306)
+    bridge.cycle(desired_of(secrets=[replace(leased("api"), precheck=precheck)]), world)
+    assert bridge.scrape()[name] == {("db",): 0}
+
+    report = bridge.known.report
+    assert report
+    assert report.plan
+    report = replace(report, plan=with_unchecked(report.plan, {"db": Unchecked.NO_PASSWORD}))
+    bridge.metrics.observe(report)
+    bridge.known = replace(bridge.known, report=report, seen=report)
+    assert bridge.scrape()[name] == {("db",): 1}
