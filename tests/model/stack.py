@@ -13,7 +13,7 @@ from bridge.model.versions.labels import ALIAS_OF, GOOD, PREFIX, WOKEN
 from tests.model.promises import Promises, ids
 from tests.model.runs import step
 from tests.support.fakes import Json
-from tests.support.fakes.store import replicas_of, secrets_of
+from tests.support.fakes.store import count_of, is_job, replicas_of, secrets_of
 
 LONGEST_ROTATION = 150
 """Seconds in which a rotation of all secrets ends, however often the stack is deployed."""
@@ -85,8 +85,12 @@ class Stack(Promises):
             def change(spec: Json, references: list[Json] = references) -> None:
                 spec["Labels"] = {}
                 spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = references
+                self.as_in_the_file(spec)
 
             self.swarm.edit(raw["ID"], change)
+
+    def as_in_the_file(self, spec: Json) -> None:
+        """Reset the further fields of a spec that the stack file sets."""
 
     @step(every=[0, 0, 4, 7, 15])
     def deployed_in_a_loop(self, every: int) -> None:
@@ -123,7 +127,9 @@ class Stack(Promises):
             super().a_version_is_removed(secret_id)
             return
         for raw in self.swarm.services() if self.alone else ():
-            named = ids(raw["Spec"]) | ids(raw.get("PreviousSpec"))
+            # Any update, even of a label, would run a job again.
+            previous = None if _would_run_again(raw["Spec"]) else raw.get("PreviousSpec")
+            named = ids(raw["Spec"]) | ids(previous)
             assert secret_id not in named, f"an alias is removed that {raw['Spec']['Name']} names"
 
     def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
@@ -245,17 +251,21 @@ class Stack(Promises):
         self.loop, self.every = self.every, 0
         super().trouble_ends()
 
+    def servers(self) -> list[str]:
+        """Return the ids of the services whose tasks never exit by design."""
+        return [raw["ID"] for raw in self.swarm.services()]
+
     def deploys_restart_nothing(self) -> None:
         """The first deploy after a rotation moves services to the alias; later ones do nothing."""
         failed = self.failed_deploys
         updates = [write for write in self.swarm.writes if write.startswith("update")]
         self.deployed()
         self.seconds_pass(30, rest=3)
-        tasks = {task["ID"] for task in self.swarm.tasks()}
+        tasks = {task["ID"] for task in self.swarm.tasks(self.servers())}
         self.deployed()
         self.seconds_pass(5)
         assert self.failed_deploys == failed
-        assert {task["ID"] for task in self.swarm.tasks()} <= tasks
+        assert {task["ID"] for task in self.swarm.tasks(self.servers())} <= tasks
         assert [write for write in self.swarm.writes if write.startswith("update")] == updates
 
 
@@ -263,6 +273,10 @@ def _with_aliases(secret: DesiredSecret) -> DesiredSecret:
     files = sorted(file for file, _ in secret.content.files)
     aliases = tuple((file, f"{secret.name}_{file}") for file in files)
     return replace(secret, aliases=aliases or (("", secret.name),))
+
+
+def _would_run_again(spec: Json) -> bool:
+    return is_job(spec) and (count_of(spec) > 0 or "ReplicatedJob" in spec["Mode"])
 
 
 def _labels(raw: Json) -> dict[str, str]:

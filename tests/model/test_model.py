@@ -24,7 +24,7 @@ from tests.model.promises import ids
 from tests.model.runs import in_batches, run, run_batch
 from tests.model.withdrawals import Withdrawals
 from tests.support.fakes import FIRST, LATE, POISON
-from tests.support.fakes.store import replicas_of
+from tests.support.fakes.store import is_job, replicas_of
 
 
 class Model(Claims, Withdrawals):
@@ -132,6 +132,8 @@ class Model(Claims, Withdrawals):
             if version.good or is_rollback or observed.rolled(service_id):
                 continue
             for other in view.services:
+                if is_job(self.swarm.service(other.id)["Spec"]):
+                    continue  # the bridge never runs it, so it proves nothing
                 if version.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     has_baked = version.id in other.secret_ids and not version.open_record(other.id)
                     rolled = version.rolled(other.id) or observed.rolled(other.id)
