@@ -118,13 +118,16 @@ class Claims(Machine):
         lacking = [
             raw["Spec"]["Name"]
             for raw in self.swarm.services()
-            if current.values & self.ledger.values_of(ids(raw["Spec"]))
-            and len(self.running(raw["ID"])) < replicas_of(raw)
+            if current.values & self.ledger.values_of(ids(raw["Spec"])) and self.lacks_tasks(raw)
         ]
         self.cycle()
         if lacking and self.is_answered() and self.ledger.fate(current) == "readable":
             done = self.wait_succeeds(path, until_unused=False)
             assert not done, f"`wait` is done with {path}, and {lacking} lacked tasks when it asked"
+
+    def lacks_tasks(self, raw: Json) -> bool:
+        """Return whether fewer tasks of a service run than it should have."""
+        return len(self.running(raw["ID"])) < replicas_of(raw)
 
     def is_answered(self) -> bool:
         """Return whether the heartbeat would name the latest write to the trigger."""

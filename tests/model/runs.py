@@ -49,11 +49,14 @@ def tuples(values: Sequence[Any], size: int) -> list[tuple[Any, ...]]:
 
 
 def script_of(model: type, seed: int, steps: int) -> Script:
-    """Draw a script. It uses only some kinds of steps, so that these often meet."""
+    """Draw a script. It uses only some kinds of steps, so that these often meet.
+
+    A model may name inherited steps that it does not take in ``left_out``.
+    """
     generator = random.Random(seed)
     members = (member for base in model.__mro__[::-1] for member in vars(base).items())
     choices = {name: member.choices for name, member in members if hasattr(member, "choices")}
-    kinds = sorted(choices.keys() - {"begin"})
+    kinds = sorted(choices.keys() - {"begin", *getattr(model, "left_out", ())})
     kinds = generator.sample(kinds, generator.randint(len(kinds) // 4, len(kinds)))
     kinds += ["time_passes"] * (len(kinds) // 6)
     return [

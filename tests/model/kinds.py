@@ -1,0 +1,334 @@
+"""Models in which the service ``a`` is a job, a timer or a worker."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By
+from tests.model.machine import Machine
+from tests.model.promises import Promises, held_by, ids
+from tests.model.runs import EITHER, step, tuples
+from tests.model.stack import Stack
+from tests.model.test_deploys import KvStack, LeasedDeploys
+from tests.model.test_model import Model
+from tests.support.fakes import Json
+from tests.support.fakes.cluster import ended
+from tests.support.fakes.store import count_of, replicas_of, secrets_of, with_count
+
+_NANO = 10**9
+
+
+@dataclass(frozen=True, kw_only=True)
+class Form:
+    """A way in which a service exits by design. Times are seconds.
+
+    Attributes:
+        first_runs: The lengths of the runs that come before those of length ``run``.
+        delay: The restart delay; None if tasks are not restarted.
+    """
+
+    kind: ServiceKind
+    run: int
+    first_runs: tuple[int, ...] = ()
+    delay: int | None = 0
+    is_replicated_job: bool = False
+
+    @property
+    def restart_policy(self) -> Json:
+        if self.delay is None:
+            return {"Condition": "none"}
+        condition = "on-failure" if self.is_replicated_job else "any"
+        return {"Condition": condition, "Delay": self.delay * _NANO}
+
+
+JOBS = {
+    "migration": Form(kind=ServiceKind.JOB, run=3, delay=None),
+    "long migration": Form(kind=ServiceKind.JOB, run=30, delay=None),
+    "replicated job": Form(kind=ServiceKind.JOB, run=3, is_replicated_job=True),
+    "long replicated job": Form(kind=ServiceKind.JOB, run=30, is_replicated_job=True),
+}
+WORKERS = {
+    "timer": Form(kind=ServiceKind.WORKER, run=2, delay=15),
+    "hourly timer": Form(kind=ServiceKind.WORKER, run=2, delay=3600),
+    "worker": Form(kind=ServiceKind.WORKER, run=8, first_runs=(40,), delay=1),
+}
+FORMS = JOBS | WORKERS
+
+
+class Exiting(Promises):
+    """Turns the service ``a`` of a model into one that exits by design.
+
+    Attributes:
+        count: The count of ``a`` in its stack file.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.form: Form | None = None
+        self.count = 0
+
+    def a_becomes(
+        self, form: str, count: int, action: str, *, scales: bool, declared: bool
+    ) -> None:
+        """Deploy ``a`` in a form, and let its first run end.
+
+        Args:
+            scales: Whether ``on_finished_job`` is ``scale_to_zero``.
+            declared: Whether ``a`` has its ``kind`` configured.
+        """
+        self.form, self.count = FORMS[form], count
+        rules = (ServiceRule("a", self.form.kind),) if declared else ()
+        rollout = replace(self.desired.rollout, scales_finished_jobs=scales, services=rules)
+        self.desired = replace(self.desired, rollout=rollout)
+        self._deploy_a(action)
+        self.seconds_pass(max(self.form.run, *self.form.first_runs, 0) + 3)
+
+    def _deploy_a(self, action: str) -> None:
+        """Replace the server ``a``. The new one has Swarm's default update configuration."""
+        secrets = self.first_references()
+        self.swarm.remove_service(self.ids["a"])
+        self.swarm.workers["a"] = self.form.run
+        self.swarm.runs["a"] = [*self.form.first_runs] * self.count
+        self.ids["a"] = self.swarm.deploy(
+            "a",
+            self.count,
+            action,
+            secrets=secrets,
+            restart=self.form.restart_policy,
+            job=self.form.is_replicated_job,
+            Order="stop-first",
+            Monitor=5 * _NANO,
+        )
+
+    def first_references(self) -> list[Json]:
+        """Return the references with which ``a`` is first deployed."""
+        return secrets_of(self.spec_of_a()["TaskTemplate"])
+
+    def spec_of_a(self) -> Json:
+        return self.swarm.service(self.ids["a"])["Spec"]
+
+    @property
+    def has_a_job(self) -> bool:
+        return self.form is not None and self.form.kind == ServiceKind.JOB
+
+    @property
+    def holds_its_job(self) -> bool:
+        return self.has_a_job and not self.desired.rollout.scales_finished_jobs
+
+    def scale_a(self, count: int) -> None:
+        self.swarm.edit(self.ids["a"], lambda spec: spec.update(with_count(spec, count)))
+
+    # --- I3, and jobs are neither run nor stopped ------------------------------------------------
+
+    def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
+        """I3: a finished job's count goes to 0 with its references; no other count changes."""
+        if self.has_a_job and service_id == self.ids["a"] and count_of(before):
+            assert count_of(after) == 0, "the update runs the job again"
+            assert not self.holds_its_job, "the job is scaled to 0 under `hold`"
+            assert ids(before) != ids(after), "the job is scaled to 0 for nothing"
+            assert not self.unfinished_tasks_of_a(), "the job is cut short"
+            before = with_count(before, 0)
+        super().an_update_is_sent(service_id, before, after)
+
+    def unfinished_tasks_of_a(self) -> list[Json]:
+        """Return the tasks that Swarm still wants to run."""
+        tasks = self.swarm.tasks([self.ids["a"]])
+        return [t for t in tasks if not ended(t) and t["DesiredState"] in ("running", "complete")]
+
+    # --- what counts as a task of `a` ------------------------------------------------------------
+
+    def running(self, service_id: str) -> list[Json]:
+        """A task of ``a`` that ran to its end counts until the next one of its slot starts."""
+        if self.form is None or service_id != self.ids["a"]:
+            return super().running(service_id)
+        latest = {}
+        for task in self.swarm.tasks([service_id]):
+            if task["Status"]["State"] in ("running", "complete", "failed"):
+                latest[task["Slot"]] = task
+        well = [
+            task
+            for task in latest.values()
+            if task["Status"]["State"] != "failed" and task["DesiredState"] != "remove"
+        ]
+        return well[: count_of(self.spec_of_a())]
+
+    def _is_in_flight(self, update, raw: Json) -> bool:
+        """An update of ``a`` has converged once each slot has started a task."""
+        if self.form is None or raw["ID"] != self.ids["a"]:
+            return super()._is_in_flight(update, raw)
+        tasks = (t for t in self.swarm.tasks([raw["ID"]]) if t["ID"] not in update.history)
+        return (
+            raw["Spec"]["TaskTemplate"] == update.template
+            and self.clock() < update.at + self.desired.rollout.timeout
+            and len(self.up_to_date(raw)) < replicas_of(raw)
+            and not any(ended(task) and held_by(task) == ids(raw["Spec"]) for task in tasks)
+        )
+
+
+class ExitingInAStack(Stack, Exiting):
+    """``a`` names the aliases from its first deploy, and each deploy restores its count."""
+
+    def first_references(self) -> list[Json]:
+        self.aliases()
+        return self._references("a")
+
+    def as_in_the_file(self, spec: Json) -> None:
+        if self.form and spec["Name"] == "a":
+            spec.update(with_count(spec, self.count))
+
+
+class Kinds(Exiting, Model):
+    """``a`` exits by design, and shares ``db`` with the server ``b``.
+
+    Attributes:
+        is_blameless: Whether nothing has happened yet that could justify a rollback, apart from
+            failed tasks.
+    """
+
+    left_out = frozenset(
+        (
+            # These deploy or edit `a` as a server.
+            *("deployed_again", "a_failed_service_is_removed", "an_image_goes_missing"),
+            *("all_deployed_again_after_a_rollback", "edited"),
+            # These change the references of a job, so that it runs again.
+            "rolled_back_by_hand",
+        )
+    )
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.is_blameless = True
+
+    @step(
+        form=list(FORMS),
+        scales=[True, True, False],
+        declared=EITHER,
+        action=["pause", "continue"],
+        replicas=tuples(range(1, 3), 3),
+        **{key: Machine.begin.choices[key] for key in ("in_flight", "everybody", "lags", "waves")},
+    )
+    def begin(  # type: ignore[override]
+        self,
+        form: str,
+        scales: bool = True,
+        declared: bool = False,
+        action: str = "pause",
+        replicas: tuple[int, int, int] = (1, 2, 1),
+        **settings: object,
+    ) -> None:
+        """Begin at rest, after ``a`` has ended its first run."""
+        settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1} | settings
+        super().begin(("rollback",) * 3, replicas, **settings)
+        self.cycles_come_to_rest()
+        self.a_becomes(form, replicas[0], action, scales=scales, declared=declared)
+
+    # --- steps -----------------------------------------------------------------------------------
+
+    @step()
+    def a_is_deployed(self) -> None:
+        """It gets its count again, and keeps its references, as with ``render``."""
+        self.scale_a(self.count)
+
+    @step(seconds=[0, 1, 2, 5])
+    def rotated_while_a_runs(self, seconds: int) -> None:
+        self.a_is_deployed()
+        self.time_passes(seconds)
+        self.a_whole_rotation("db", "good")
+
+    @step()
+    def a_long_run_comes(self) -> None:
+        """The runs of a worker vary with its load."""
+        if self.form.first_runs:
+            self.swarm.runs["a"] = [*self.form.first_runs]
+
+    @step(name=["b", "c"])
+    def labelled(self, name: str) -> None:
+        self.edited(name, "label")
+
+    # --- a version that no task has failed on is not blamed --------------------------------------
+
+    def tick(self) -> None:
+        super().tick()
+        nodes = self.swarm.nodes()
+        is_drained = any(node["Spec"]["Availability"] != "active" for node in nodes)
+        if is_drained or self.nodes_down() or self.swarm.unplaced or self.swarm.imageless:
+            self.is_blameless = False
+
+    def a_rollback_is_requested(self, name: str, *, by_name: bool) -> None:
+        super().a_rollback_is_requested(name, by_name=by_name)
+        self.is_blameless = False
+
+    def a_service_is_moved(
+        self, service_id: str, before: frozenset[str], after: frozenset[str]
+    ) -> None:
+        super().a_service_is_moved(service_id, before, after)
+        if not self.is_blameless or self.swarm.failed or not self.alone:
+            return
+        versions = self.look().mirror_by_id
+        left = {versions[i].secret: versions[i] for i in before - after}
+        for version in (versions[i] for i in after - before):
+            former = left.get(version.secret)
+            if former and version.order < former.order:
+                raise AssertionError(f"{former.docker_name} is rolled back, and no task failed")
+
+    def the_bridge_has_written(self) -> None:
+        super().the_bridge_has_written()
+        for version in self.look().mirrors if self.is_blameless else ():
+            mark = version.asides.get(self.ids["a"])
+            if mark and mark.by in (By.FAILURE, By.SUSPECT, By.SERVICE):
+                assert self.swarm.failed, f"{version.docker_name} has {mark}, and no task failed"
+
+    def lacks_tasks(self, raw: Json) -> bool:
+        """A job needs no task, and a worker's next one may be on its way."""
+        return raw["ID"] != self.ids["a"] and super().lacks_tasks(raw)
+
+    # --- teardown --------------------------------------------------------------------------------
+
+    def left_behind(self) -> list[tuple[str, str]]:
+        """A job needs the value only in its spec."""
+        pairs = super().left_behind()
+        if self.has_a_job and ("a", "db") in pairs:
+            files = [self.swarm.value(secret_id) for secret_id in ids(self.spec_of_a())]
+            if any(self.current_value("db") in file for file in files):
+                pairs.remove(("a", "db"))
+        return pairs
+
+    def trouble_ends(self) -> None:
+        super().trouble_ends()
+        if self.holds_its_job:
+            self.the_job_is_held()
+            self.scale_a(0)
+
+    def the_job_is_held(self) -> None:
+        """Under ``hold`` a rotation does not end, and says which key would end it."""
+        self.scale_a(self.count)
+        self.rotate("db", "good")
+        self.seconds_pass(60 + self.form.run)
+        assert not self.wait_succeeds("db")
+        assert not self.is_reported_synced("db")
+        for hold in self.plan.holds:
+            if hold.reason == Reason.WOULD_RERUN:
+                assert "on_finished_job" in hold.message, hold
+
+
+class KindDeploys(KvStack, ExitingInAStack, Kinds):
+    """The same with aliases, in a stack whose file never changes."""
+
+    def a_is_deployed(self) -> None:
+        self.deployed()
+
+    def servers(self) -> list[str]:
+        return [self.ids["b"], self.ids["c"]]
+
+    def a_rotation_ends_in_a_loop(self, every: int) -> None:
+        """A job is never cut short, so it must have the time to finish between two deploys."""
+        if self.has_a_job:
+            every = max(every, self.form.run + 12)
+        if not self.holds_its_job:
+            super().a_rotation_ends_in_a_loop(every)
+
+
+class LeasedKinds(ExitingInAStack, LeasedDeploys):
+    """Leased secrets with aliases, for scripts: the bounds of I17 are those of servers."""

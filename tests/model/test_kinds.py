@@ -1,0 +1,124 @@
+"""Jobs, timers and workers: every rotation ends, and none disturbs them."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.model.reasons import Reason
+from tests.model.kinds import FORMS, JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
+from tests.model.runs import EITHER, in_batches, run, run_batch
+from tests.model.test_exits import at_rest, succeeds_within
+from tests.support.fakes import POISON
+from tests.support.fakes.store import count_of
+
+MODELS = [Kinds, KindDeploys]
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("model", MODELS)
+def test_a_few_random_examples(model, seed):
+    run(model, seed, steps=20)
+
+
+@in_batches
+@pytest.mark.parametrize("model", MODELS)
+def test_many_random_examples(model, batch):
+    run_batch(model, batch, examples=100, steps=30)
+
+
+# --- cases that few random examples may miss -----------------------------------------------------
+
+
+def with_a(form, model_class=Kinds, **settings):
+    model = model_class()
+    model.begin(form, **settings)
+    return model
+
+
+def quarantines(model):
+    return [mark for version in model.look().mirrors for mark in version.asides.values()]
+
+
+@pytest.mark.parametrize("model_class", MODELS)
+@pytest.mark.parametrize("form", JOBS)
+def test_a_running_job_finishes_and_is_then_scaled_to_0_on_the_new_version(form, model_class):
+    model = with_a(form, model_class)
+    model.scale_a(0)
+    model.time_passes(2)
+    model.a_is_deployed()
+    model.rotate("db", "good")
+    assert succeeds_within(model, 80), model.plan.holds
+    assert count_of(model.spec_of_a()) == 0
+    (new,) = model.ledger.writes_to("db")[-1].values
+    started = {secret for service, secret in model.swarm.started if service == model.ids["a"]}
+    assert new not in model.ledger.values_of(started)
+
+    model.a_is_deployed()
+    model.time_passes(3)
+    started = {secret for service, secret in model.swarm.started if service == model.ids["a"]}
+    assert new in model.ledger.values_of(started)
+
+
+@pytest.mark.parametrize("model_class", MODELS)
+@pytest.mark.parametrize("form", ["migration", "replicated job"])
+def test_a_finished_job_is_held_by_default(form, model_class):
+    model = with_a(form, model_class, scales=False)
+    model.the_job_is_held()
+    assert Reason.WOULD_RERUN in {hold.reason for hold in model.plan.holds}
+    assert count_of(model.spec_of_a()) == 1
+
+
+@pytest.mark.parametrize("declared", EITHER)
+@pytest.mark.parametrize("form", WORKERS)
+def test_good_versions_stay_on_timers_and_workers_and_a_bad_one_does_not(form, declared):
+    model = with_a(form, declared=declared, waves=(("[ac]",), ("b",)))
+    for _ in range(2):
+        model.rotate("db", "good")
+        assert succeeds_within(model, 60), model.plan.conditions
+    assert not quarantines(model)
+    model.rotate("db", POISON)
+    assert not succeeds_within(model, 40)
+    assert not model.crashes("a")
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_a_label_excuses_no_crash_with_a_short_task_history(limit):
+    """I16: an update that restarts no task explains none."""
+    model = at_rest()
+    model.swarm.keep_history(limit)
+    model.a_late_crash("db", after=10, seconds=14)
+    for _ in range(20):
+        for name in "ab":
+            model.edited(name, "label")
+        model.wait_writes_the_trigger("db")
+        assert not model.wait_succeeds("db", until_unused=False)
+        model.time_passes(1)
+        assert not model.wait_succeeds("db", until_unused=False)
+
+
+def leased_with_a(form):
+    model = LeasedKinds()
+    settings = {"in_flight": 1, "everybody": False, "lags": False, "every": None, "verified": False}
+    model.begin(("rollback",) * 2, (1, 2), default=60.0, longest=1e5, crashes=True, **settings)
+    model.seconds_pass(30, rest=3)
+    model.a_becomes(form, 1, "pause", scales=True, declared=False)
+    return model
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_leased_rotation_ends_in_a_loop_of_deploys_and_no_task_fails(form):
+    model = leased_with_a(form)
+    for _ in range(2):
+        model.a_rotation_ends_in_a_loop(every=45)
+    assert not model.swarm.failed
+    assert not quarantines(model)
+
+
+@pytest.mark.parametrize("form", WORKERS)
+def test_a_worker_stays_one_if_its_first_rollout_replaces_a_lost_credential(form):
+    model = leased_with_a(form)
+    model.seconds_pass(20)
+    model.somebody_revokes("db", back=0, custody=False)
+    model.seconds_pass(150)
+    assert not quarantines(model)
+    assert model.is_reported_synced("db"), model.plan.conditions
