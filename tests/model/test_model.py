@@ -200,6 +200,10 @@ class Model(Claims, Withdrawals):
         rollback_targets = rollback_targets.union(
             *(record.before_ids for record in untried if record)
         )
+        # So may a service that is deployed later, to the newest good one.
+        for path in ("db", "key"):
+            good = [version.id for version in view.mirrors_of("default", path) if version.good]
+            rollback_targets = rollback_targets.union(good[:1] if _is_untried(view, path) else ())
         # A resynced version counts once. Quarantined and failed ones are kept in addition.
         unmarked = (m for m in view.mirrors if not (m.asides or m.has_failed))
         sound = (m for m in unmarked if m.id not in rollback_targets)
@@ -268,6 +272,10 @@ class Model(Claims, Withdrawals):
             return ""
         value: str = read["data"]["password"]
         return "" if value in BAD else value
+
+
+def _is_untried(view: SwarmView, secret: str) -> bool:
+    return not _newest(view, secret).good
 
 
 def _newest(view: SwarmView, name: str) -> SecretVersion:
