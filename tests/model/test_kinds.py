@@ -121,4 +121,6 @@ def test_a_worker_stays_one_if_its_first_rollout_replaces_a_lost_credential(form
     model.somebody_revokes("db", back=0, custody=False)
     model.seconds_pass(150)
     assert not quarantines(model)
-    assert model.is_reported_synced("db"), model.plan.conditions
+    for _ in range(20):
+        model.time_passes(1)
+        assert model.is_reported_synced("db"), model.plan.conditions
