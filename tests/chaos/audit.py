@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 import time
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -124,10 +125,15 @@ def _against_overlaps(
         if version not in rows or not rows[version].is_good:
             continue
         for former in (number for number in logins if number < version):
-            both = (at for at in logins[former] if times[0] < at < times[-1])
+            both = (at for at in logins[former] if at > times[0] and _is_near(times, at))
             if missed := [at for at in both if not _covers([*periods, *excused], at)]:
                 when = record.clock(missed[-1])
                 yield f"versions {former} and {version} both worked at {when}, outside every period"
+
+
+def _is_near(times: list[float], at: float) -> bool:
+    """Return whether a version was in use at a time; between a rollback and a retry it is not."""
+    return bisect_left(times, at - SLACK) < bisect_left(times, at + SLACK)
 
 
 def _covers(periods: list[tuple[float, float]], at: float) -> bool:

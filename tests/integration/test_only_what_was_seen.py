@@ -8,6 +8,7 @@ from collections.abc import Callable
 import pytest
 from psycopg.sql import SQL, Identifier
 
+from tests.integration.test_advice_in_vault import Team
 from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually
@@ -80,3 +81,23 @@ def test_signatures_below_the_least_key_version_are_unverifiable(lab: Lab) -> No
         answer = lab.json("evidence", *flags, code=4)
         assert (answer["whole"], answer["faults"]) == (False, [])
         assert "min_decryption_version" in answer["unverified"][0]
+
+
+def test_requests_that_vault_dropped_stay_visible_even_under_a_rate_limit(lab: Lab) -> None:
+    lab.rotate("key")
+    lab.secret("key", {})
+    team = Team(lab)
+    lab.cli("sync")
+    assert lab.json("status")["requests"]["state"] == "Reading"
+    for _ in range(12):
+        lab.vault.write(lab.mount, f"bridge-requests/{lab.name('bridge')}", command="pause")
+    lab.start()
+    eventually(lambda: "Request 12" in team.list())
+    assert "Request 2 is skipped" in lab.cli("status", code=None)
+
+    quota = f"sys/quotas/rate-limit/{lab.name('quota')}"
+    lab.vault.call("PUT", quota, {"path": lab.mount, "rate": 4})
+    try:
+        assert "Request 2 is skipped" in team.list(code=3)
+    finally:
+        lab.vault.call("DELETE", quota)

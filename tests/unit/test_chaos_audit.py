@@ -17,7 +17,7 @@ GONE = Survivor("db", 1, START + 14 * DAY, is_gone=True)
 
 def _run(*logins: tuple[float, str]) -> Record:
     """Return a run in which two versions have worked, with further logins by day."""
-    days = [(1, "one"), (10.5, "two"), (10.7, "one"), (30, "two"), *logins]
+    days = [(1, "one"), (10.5, "two"), (10.7, "one"), (14, "two"), (30, "two"), *logins]
     uses = [Use(START + day * DAY, "task", "db", credential, "ok") for day, credential in days]
     written = {number: (START, name) for number, name in enumerate(("one", "two", "three"), 1)}
     return Record(start=START, uses=uses, written={"db": written})
@@ -37,6 +37,10 @@ def test_an_overlap_that_ends_with_the_request_to_revoke_fails() -> None:
     messages = _messages(_run((14, "one")), page, THERE)
     for words in ("outside every period", "says otherwise", "called good", "no failure is listed"):
         assert words in messages
+
+
+def test_a_former_version_between_a_rollback_and_a_retry_is_no_overlap() -> None:
+    assert not _messages(_run((20, "one")), page_at([*TRUE, ENDED], 40))
 
 
 def test_an_overlap_that_never_ends_fails() -> None:
