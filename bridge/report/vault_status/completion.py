@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
+from bridge.decide.versions.aliases import adopted_value_runs
 from bridge.decide.versions.use import has_run_on, may_crash_on, needed_values, same_content
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
@@ -83,7 +84,7 @@ def former_value(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Former:
     """Return the state of the value that services had before the complete version."""
-    if complete is None:
+    if complete is None or adopted_value_runs(versions, swarm):
         return "in use"
     if not complete.leased and not any(_is_handed_out(v, complete, swarm) for v in versions):
         return "none"  # without a service no version becomes good, and none is marked as unused
@@ -127,7 +128,7 @@ def value_before_since(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Former:
     """Return the state of the value that the latest rotation replaced, ignoring later repeats."""
-    if complete is None:
+    if complete is None or adopted_value_runs(versions, swarm):
         return "in use"
     if not (complete.since and complete.since.rotated):
         return "unchanged"
