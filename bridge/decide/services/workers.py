@@ -221,7 +221,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     if measure:
         usual = _measured_run(history, recorded, up_for)
     else:
-        usual = recorded or _run_before_doubt(history, context.swarm)
+        usual = recorded or _run_before_doubt(history, context.swarm, up_for)
     if usual:
         return usual
 
@@ -245,16 +245,20 @@ def _measured_run(history: TaskHistory, recorded: float, up_for: float) -> float
     return 0.0 if _stays_up(service, runs, recorded, up_for) else usual
 
 
-def _run_before_doubt(history: TaskHistory, swarm: SwarmView) -> float:
-    """Return the shortest run of a plain worker on versions that have not failed; else 0."""
+def _run_before_doubt(history: TaskHistory, swarm: SwarmView, up_for: float) -> float:
+    """Return the shortest run that is not explained by a failing version; 0 without one."""
     service = history.service
-    runs_by_slot = [
-        [run for run in runs if not _had_doubtful_version(run.task, swarm)]
-        for runs in history.runs_by_slot()
-    ]
-    if not _is_plainly_a_worker(service, runs_by_slot):
+    if service.serves:
+        return 0.0  # the engine may have stopped its tasks for being unhealthy
+    sound = []
+    for runs in history.runs_by_slot():
+        for run in runs:
+            exited_at_once = run.seconds < SHORTEST_RUN and not _is_timer(service)
+            if not (exited_at_once or _had_doubtful_version(run.task, swarm)):
+                sound.append(run)
+    if not sound or _stays_up(service, sound, 0.0, up_for):
         return 0.0
-    return _shortest([run for runs in runs_by_slot for run in runs])
+    return _shortest(sound)
 
 
 def _had_doubtful_version(task: Task, swarm: SwarmView) -> bool:

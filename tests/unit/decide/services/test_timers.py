@@ -72,7 +72,8 @@ def test_a_timer_that_has_run_once_is_healthy_during_its_delay():
 def test_a_first_rollout_that_replaces_a_dead_credential_makes_no_worker_a_server():
     crashed = slot(1, 1, state="failed")
     assert measured(TIMER, ran_once(), measure=False) == 2.0
-    assert measured(API, slot(25, 25), measure=False) == 25.0
+    assert measured(API, slot(25), measure=False) == 25.0
+    assert measured(API, slot(1, 1), measure=False) == 0.0
     assert measured(TIMER, crashed, measure=False) > 0
     assert measured(API, crashed, measure=False) == 0.0
 
