@@ -168,12 +168,16 @@ class _Switch:
         return None
 
     def _in_a_task(self) -> Hold | None:
+        """Keep an adopted secret for its tasks: no version is left to stand for its value."""
         for alias in self._aliases.outdated:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
-            if tasks and (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
-                # No version would be left to show that such a task has the former value.
-                waits = not any(task.lost for task in tasks)
-                return self._hold("tasks still have the adopted secret", waits=waits)
+            if not tasks or not (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
+                continue
+            if any(task.lost for task in tasks):
+                return self._hold("tasks still have the adopted secret", waits=False)
+            # A good version does not wait, since each deploy may start further such tasks.
+            if not self._version.good:
+                return self._hold("tasks still have the adopted secret", waits=True)
         return None
 
     def _is_rolling(self, service: Service) -> bool:

@@ -85,6 +85,27 @@ def test_a_stack_that_still_says_file_is_told_the_edit_and_its_removal_keeps_the
     assert lab.swarm.secret(alias)["ID"] == secret["ID"]
 
 
+def test_an_adopted_secret_is_switched_although_tasks_drain_for_longer_than_deploys_are_apart(lab):
+    alias = lab.name("db")
+    lab.swarm.create_secret(alias, lab.rotate("db").encode())
+    adopted = lab.swarm.secret(alias)["ID"]
+    deploy = {"endpoint_mode": "dnsrr", "update_config": {"monitor": "1s", "order": "start-first"}}
+    api = {"image": IMAGE, "command": ["sleep", "99999"], "secrets": ["db"], "deploy": deploy}
+    api["stop_grace_period"] = "15s"  # as process 1, sleep ignores SIGTERM
+    secrets = {"db": {"external": True, "name": alias}}
+    stack = Deployer(lab, "shop", {"services": {"api": api}, "secrets": secrets})
+    assert stack.deploy(), stack.failures
+    lab.secret("db", {"shop_api": {}}, alias=True)
+    lab.cli("adopt")
+    lab.sync()
+
+    lab.rotate("db")
+    bridge = lab.start()
+    with stack.every(6):
+        bridge.wait_for("alias_switched", 90)
+    assert lab.swarm.secret(alias)["ID"] != adopted
+
+
 def test_a_bad_value_that_came_while_the_stack_was_removed_is_rolled_back(lab):
     alias, api = lab.name("db"), lab.name("shop_api")
     good = lab.rotate("db")
