@@ -77,7 +77,16 @@ def _baseline(case: _Case) -> References | None:
             continue
         if version.rolled_back or case.marked_by(version) not in (None, By.SERVICE):
             return None  # it was rejected; a mark that blames the service does not count
-    return tuple(_existing_reference(ref, case.swarm) for ref in record.before)
+    references = tuple(_existing_reference(ref, case.swarm) for ref in record.before)
+    if any(_is_removed_alias(reference, case) for reference in references):
+        return None  # the engine would refuse the update
+    return references
+
+
+def _is_removed_alias(reference: Mapping[str, Any], case: _Case) -> bool:
+    """Return whether a reference names an adopted alias, of which its switch has left nothing."""
+    is_alias = any(name == reference["SecretName"] for _, name in case.target.secret.aliases)
+    return is_alias and reference["SecretID"] not in case.swarm.secret_by_id
 
 
 def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
