@@ -30,6 +30,7 @@ from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
+from bridge.model.stored.leased import Leased
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
@@ -208,10 +209,11 @@ class OutageWatch:
 
     def record_outcome(self, outcome: Outcome) -> None:
         """Record a generation that was just stored, since the next read may never come."""
-        last_read = self._knowledge.last_read
-        version = SecretVersion.read(outcome.created) if outcome.created else None
-        if last_read and version and version.leased:
-            self._knowledge.last_read = replace(last_read, created=(*last_read.created, version))
+        last_read, created = self._knowledge.last_read, outcome.created
+        if last_read is None or created is None or Leased.read(created.labels) is None:
+            return
+        swarm = replace(last_read.swarm, secrets=(*last_read.swarm.secrets, created))
+        self._knowledge.last_read = replace(last_read, swarm=swarm)
 
     def record_success(self) -> None:
         """Record that the swarm has answered a cycle."""

@@ -51,7 +51,7 @@ def versions_to_keep(last_read: LastRead, instance: str) -> list[SecretVersion]:
     swarm = last_read.swarm
     needed_ids = swarm.used_ids | swarm.back_ids
     kept: list[SecretVersion] = []
-    for version in (*swarm.mirrors, *last_read.created):
+    for version in swarm.mirrors:
         leased = version.leased
         if version.instance != instance or leased is None:
             continue

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from bridge.model.stored.leased import GenerationView
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
 
@@ -15,13 +14,12 @@ class LastRead:
     """The latest read of the swarm, by a leader or a standby.
 
     Attributes:
+        swarm: The read, with the generations that this bridge has stored since.
         retired: Ids of the generations whose retirement was decided on this read, and which it
             therefore does not show as retiring yet.
         generations: The leader's lookups at that time, by the id of the Docker secret.
-        created: The generations that this bridge has stored since the read.
     """
 
     swarm: SwarmView
     retired: frozenset[str] = frozenset()
     generations: Mapping[str, GenerationView] = field(default_factory=dict)
-    created: tuple[SecretVersion, ...] = ()

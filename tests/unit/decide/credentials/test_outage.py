@@ -77,12 +77,6 @@ def test_generations_that_a_service_may_yet_get_are_kept():
     assert kept(leased_world(secrets, [service_of("api", "db_v1")]).swarm) == {1, 2, 3}
 
 
-def test_generation_that_was_stored_after_the_read_is_kept():
-    swarm = leased_world([generation_secret(1)], [service_of("api", "db_v1")]).swarm
-    created = leased_world([generation_secret(2, good=False)], []).swarm.mirrors
-    assert kept(swarm, created=created) == {1, 2}
-
-
 def test_retiring_generation_is_not_kept_even_if_a_service_has_it():
     secret = generation_secret(1, labels={RETIRING: timestamp(NOW)})
     assert not kept(leased_world([secret], [service_of("api", "db_v1")]).swarm)
