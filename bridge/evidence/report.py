@@ -180,15 +180,23 @@ def _summary(report: Report, histories: Sequence[History], in_period: set[str]) 
     with_rotations = [history for history in histories if history.rotations]
     counted = {h.secret: _counted(h, in_period, report) for h in with_rotations}
     versions = [rotation for secret_rotations in counted.values() for rotation in secret_rotations]
-    rotations = [rotation for rotation in versions if rotation.is_rotation]
-    outcomes = Counter(map(_result, rotations))
-    detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     secrets = counted.keys() | report.limits.keys()
     yield from ("", "## Summary", "")
     yield f"- Evidence: {_wholeness(report.verdict)}."
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
+    yield from _rotation_counts(versions, secrets)
+    unrevoked = {h.secret for h in histories if any(v.outlives_revocation for v in h.unrevoked)}
+    if unrevoked:
+        yield f"- **A credential that was to be revoked may still be valid:** {_names(unrevoked)}."
+    yield from _against_policy(report, with_rotations, secrets)
+
+
+def _rotation_counts(versions: Sequence[Rotation], secrets: set[str]) -> Iterator[str]:
+    rotations = [rotation for rotation in versions if rotation.is_rotation]
+    outcomes = Counter(map(_result, rotations))
+    detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
     if first := sum(rotation.first for rotation in versions):
         yield f"- First versions, which are no rotations: {first}."
@@ -196,10 +204,6 @@ def _summary(report: Report, histories: Sequence[History], in_period: set[str]) 
         yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
     rotated = {rotation.secret for rotation in rotations if rotation.is_complete}
     yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
-    unrevoked = {h.secret for h in histories if any(v.outlives_revocation for v in h.unrevoked)}
-    if unrevoked:
-        yield f"- **A credential that was to be revoked may still be valid:** {_names(unrevoked)}."
-    yield from _against_policy(report, with_rotations, secrets)
 
 
 def _wholeness(verdict: Verdict) -> str:

@@ -82,8 +82,12 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
         names.LAG, *_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags)
     )
     yield from _lease_gauges(conditions)
+    yield _unchecked_gauge(bridge_state, conditions)
+
+
+def _unchecked_gauge(bridge_state: Known, conditions: tuple[Condition, ...]) -> GaugeMetricFamily:
     prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
-    yield gauge(
+    return gauge(
         names.UNCHECKED,
         *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),
     )
