@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.chaos import guards, judge, layout, report
+from tests.chaos import audit, guards, judge, layout, report
 from tests.chaos.faults import Saboteur
 from tests.chaos.judge import Violation
 from tests.chaos.record import Record
@@ -27,59 +27,92 @@ The bridge doubts a service for a minute after its last crash, and a lost lease 
 """
 
 
-def run(scene: Scene, faults: list[Fault], folder: Path) -> list[Violation]:
-    record = Record()
-    watcher = Watcher(scene, record)
+class Run:
+    """One run: the start, the faults, the recovery, and a last deploy."""
 
-    def wait(check: Callable[[], Iterable[Violation]], end: Callable[[], float]) -> list[Violation]:
-        """Wait until a check passes; return its violations if it does not by the end."""
-        since = time.time()
-        while True:
-            time.sleep(0.5)
-            if record.snapshots and record.snapshots[-1].at > since:
-                watcher.read_logins()
-                violations = list(check())
-                if not violations or record.snapshots[-1].at > end():
-                    return violations
-            assert time.time() < end() + PATIENCE, "the engine does not answer"
+    def __init__(self, scene: Scene) -> None:
+        self._scene = scene
+        self._record = Record()
+        self._watcher = Watcher(scene, self._record)
+        self._times: dict[str, str] = {}
 
-    def unsettled(since: float) -> Iterable[Violation]:
-        yield from judge.unrecovered(record)
-        yield from judge.unsynced(record, (STATUS, VAULT), since)
-        yield from judge.leftover_users(record, scene.dynamic_users())
+    def play(self, faults: list[Fault], folder: Path) -> list[Violation]:
+        scene, record = self._scene, self._record
+        record.start = begun = time.time()
+        scene.start()
+        with self._watcher.running():
+            violations = self._wait(lambda: self._not_started(begun), lambda: begun + TO_REST)
+            assert not violations, f"the stacks did not start: {violations}"
+            record.start = time.time()
+            Saboteur(scene, record, self._watcher).run(faults)
+            violations = self._recover()
+        self._watcher.read_logins()
+        violations += [*judge.refused_logins(record), *judge.false_claims(record)]
+        violations += [*judge.disturbed_jobs(record), *judge.needless_rollbacks(record)]
+        report.keep_evidence(scene, record, folder)
+        if scene.guards:
+            violations += scene.guards.refusals()
+            scene.guards.keep_logs(folder)
+        if violations:
+            report.print_violations(scene, record, violations, folder)
+        report.print_figures(record, self._times, violations)
+        return violations
 
-    record.start = begun = time.time()
-    scene.start()
-    with watcher.running():
-        violations = wait(lambda: unsettled(begun), lambda: begun + PATIENCE)
-        assert not violations, f"the stack did not start: {violations}"
-        record.start = time.time()
-        Saboteur(scene, record, watcher).run(faults)
-
+    def _recover(self) -> list[Violation]:
+        record, times = self._record, self._times
         last_fault = time.time()
-        violations = wait(
+        violations = self._wait(
             lambda: judge.unrecovered(record), lambda: last_fault + judge.bound(record, last_fault)
         )
         recovered = time.time()
-        times = {
-            "last fault to recovery": "never" if violations else f"{recovered - last_fault:.0f} s",
-            "its bound": f"{judge.bound(record, last_fault):.0f} s",
-        }
-        remaining = wait(lambda: unsettled(recovered), lambda: recovered + TO_REST)
+        times["last fault to recovery"] = (
+            "never" if violations else f"{recovered - last_fault:.0f} s"
+        )
+        times["its bound"] = f"{judge.bound(record, last_fault):.0f} s"
+        remaining = self._wait(lambda: self._unsettled(recovered), lambda: recovered + TO_REST)
         at_rest = "never" if remaining else f"{time.time() - last_fault:.0f} s"
         times["last fault to all `Synced`, no user left"] = at_rest
-    watcher.read_logins()
-    reported = {violation.message for violation in violations}
-    violations += [violation for violation in remaining if violation.message not in reported]
-    violations += [*judge.refused_logins(record), *judge.false_claims(record)]
-    report.keep_evidence(scene, record, folder)
-    if scene.guards:
-        violations += scene.guards.refusals()
-        scene.guards.keep_logs(folder)
-    if violations:
-        report.print_violations(scene, record, violations, folder)
-    report.print_figures(record, times, violations)
-    return violations
+        remaining = remaining or self._deploy_once_more()
+        if not remaining:  # the last fault needs stacks at rest
+            remaining = audit.fail_a_revocation(self._scene, record, self._watcher)
+        reported = {violation.message for violation in violations}
+        return violations + [each for each in remaining if each.message not in reported]
+
+    def _deploy_once_more(self) -> list[Violation]:
+        """Only a deploy shows from outside that the aliases have the current values."""
+        record = self._record
+        begun = time.time()
+        record.steps.append((begun, "the last deploy"))
+        if error := self._scene.redeploy():
+            return [Violation("not recovered", layout.ALIASED, begun, error)]
+        return self._wait(
+            lambda: (*judge.not_on_aliases(record, begun), *judge.unrecovered(record)),
+            lambda: begun + 2 * layout.TIMEOUT,
+        )
+
+    def _not_started(self, since: float) -> Iterable[Violation]:
+        yield from self._unsettled(since)
+        yield from judge.without_a_run(self._record, since)
+
+    def _unsettled(self, since: float) -> Iterable[Violation]:
+        yield from judge.unrecovered(self._record)
+        yield from judge.unsynced(self._record, (STATUS, VAULT), since)
+        yield from judge.leftover_users(self._record, self._scene.dynamic_users())
+
+    def _wait(
+        self, check: Callable[[], Iterable[Violation]], end: Callable[[], float]
+    ) -> list[Violation]:
+        """Wait until a check passes; return its violations if it does not by the end."""
+        snapshots = self._record.snapshots
+        since = time.time()
+        while True:
+            time.sleep(0.5)
+            if snapshots and snapshots[-1].at > since:
+                self._watcher.read_logins()
+                violations = list(check())
+                if not violations or snapshots[-1].at > end():
+                    return violations
+            assert time.time() < end() + PATIENCE, "the engine does not answer"
 
 
 def main() -> int:
@@ -105,7 +138,8 @@ def main() -> int:
         parser.error(f"the servers cannot run here: {'; '.join(problems)}")
     with ExitStack() as cleanup:
         folder = ROOT / "build" / "chaos" / f"seed-{arguments.seed}-{arguments.duration}s"
-        return 1 if run(Scene(cleanup, guarded=arguments.guard), faults, folder) else 0
+        run = Run(Scene(cleanup, guarded=arguments.guard))
+        return 1 if run.play(faults, folder) else 0
 
 
 if __name__ == "__main__":

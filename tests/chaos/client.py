@@ -1,9 +1,12 @@
 """The application in each task: it logs in to PostgreSQL with each of its secrets in turn.
 
 ``client.py PORT DATABASE REQUIRED...`` reads the files in ``/run/secrets/logins`` once. It exits
-with 1 when a required one is refused, and goes on after any other failure.
+with 1 when a required one is refused, and goes on after any other failure. With ``$RUNS``, a list
+of seconds, the tasks of ``$SERVICE`` take these in turn, and exit with 0 after that time.
 
 The results are those of ``tests.support.application``, in a file ``TASK.SECRET`` for each secret.
+A run that is stopped before its time leaves a file ``TASK.stopped`` in ``/runs``, and one that
+is not ``TASK.ended``.
 No server here checks a certificate, so each use of one is written as a success, and compared with
 the time of its revocation later.
 """
@@ -13,14 +16,17 @@ from __future__ import annotations
 import base64
 import hashlib
 import itertools
+import math
 import os
 import signal
 import sys
+import time
 from pathlib import Path
 
 from tests.support.application import READY, LoginFailed, Results, credential_in, is_refusal, log_in
 
 FOLDER = "logins"
+RUNS = Path("/runs")
 PAUSE = 0.5
 
 
@@ -58,9 +64,20 @@ class Secret:
         return False
 
 
+def length_of_run() -> float:
+    lengths = os.environ.get("RUNS", "").split()
+    if not lengths:
+        return math.inf
+    with (RUNS / os.environ["SERVICE"]).open("ab") as tally:
+        earlier_runs = tally.tell()
+        tally.write(b"|")
+    return float(lengths[earlier_runs % len(lengths)])
+
+
 def main(port: str, database: str, *required: str) -> int:
     # The first process of a container gets no signal that it neither handles nor blocks.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+    end = time.monotonic() + length_of_run()
     secrets = [Secret(file) for file in sorted(Path("/run/secrets", FOLDER).iterdir())]
     refused = {secret.name for secret in secrets if secret.is_refused(port, database)}
     if refused.intersection(required):
@@ -68,6 +85,11 @@ def main(port: str, database: str, *required: str) -> int:
     READY.touch()
     for secret in itertools.cycle(secrets):
         if signal.sigtimedwait({signal.SIGTERM}, PAUSE):
+            if end < math.inf:
+                (RUNS / f"{os.environ['TASK']}.stopped").touch()
+            break
+        if time.monotonic() > end:
+            (RUNS / f"{os.environ['TASK']}.ended").touch()
             break
         if secret.is_refused(port, database) and secret.name in required:
             return 1

@@ -54,6 +54,7 @@ class Saboteur:
             Kind.BAD_VALUE: self._bad_value,
             Kind.BAD_ROLE: self._bad_role,
             Kind.DEPLOY: self._deploy,
+            Kind.REDEPLOY: self._redeploy,
             Kind.KILL_LEADER: self._kill_leader,
             Kind.KILL_GUARD: self._kill_guard,
             Kind.CUT_OFF: self._lose_quorum,
@@ -87,6 +88,9 @@ class Saboteur:
 
     def _deploy(self, fault: Fault) -> Phases:
         yield self._scene.deploy(*fault.targets)
+
+    def _redeploy(self, _: Fault) -> Phases:
+        yield self._scene.redeploy()
 
     def _kill_leader(self, _: Fault) -> Phases:
         bridges = self._scene.bridges

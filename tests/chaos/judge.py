@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 
 from tests.chaos import layout
-from tests.chaos.record import Claim, Record, Use
+from tests.chaos.record import Claim, Record, Task, Use
 
 NOTICE = layout.POLL + 15
 """Seconds without an outage in which the bridge must notice a change, and say so."""
 
 AFTER_OUTAGE = 30
 """Seconds for an election, and for the bridge's backoff, that count as part of an outage."""
+
+PAUSES = (0, 0, 0, 30, 60, 120, 180)
+"""Seconds for which a replacement may wait, by the number of credentials that a secret has lost."""
 
 MOST_FOR_ROLLOUTS = 120
 """Rollouts extend the bound by no more seconds, or endless ones would never exceed it."""
@@ -60,6 +63,9 @@ def unrecovered(record: Record) -> Iterator[Violation]:
     snapshot = record.snapshots[-1]
     latest = {(use.task, use.secret): use for use in record.uses}
     for name, service in layout.SERVICES.items():
+        if service.runs:
+            yield from _unrecovered_runs(record, name, latest)
+            continue
         tasks = [task for task in snapshot.tasks if task.service == name and task.running]
         if len(tasks) < service.replicas or name in snapshot.updating:
             message = f"{name} has {len(tasks)} of {service.replicas} tasks"
@@ -70,6 +76,59 @@ def unrecovered(record: Record) -> Iterator[Violation]:
                 if problem := _problem(record, latest.get((task.id, secret)), snapshot.at):
                     message = f"task {task.id[:8]} of {name}, {secret}: {problem}"
                     yield Violation("not recovered", (secret,), snapshot.at, message)
+
+
+def _unrecovered_runs(
+    record: Record, name: str, latest: Mapping[tuple[str, str], Use]
+) -> Iterator[Violation]:
+    """Judge a timer or worker by its latest run, and a job by the one that is under way."""
+    snapshot, service = record.snapshots[-1], layout.SERVICES[name]
+    if service.is_job:
+        task_ids = {task.id for task in snapshot.tasks if task.service == name and task.running}
+        if not task_ids:
+            return
+    else:
+        task_ids = _tasks_of(record, name).keys()
+    pause = service.restart_delay or 0
+    for secret in service.secrets:
+        uses = (latest[task, secret] for task in task_ids if (task, secret) in latest)
+        use = max(uses, key=lambda use: use.at, default=None)
+        if problem := _problem(record, use, snapshot.at - pause):
+            message = f"the latest run of {name}, {secret}: {problem}"
+            yield Violation("not recovered", (secret,), snapshot.at, message)
+
+
+def _tasks_of(record: Record, service: str) -> dict[str, Task]:
+    """Return all tasks that a service was seen to have, by id."""
+    tasks = (task for snapshot in record.snapshots for task in snapshot.tasks)
+    return {task.id: task for task in tasks if task.service == service}
+
+
+def without_a_run(record: Record, since: float) -> Iterator[Violation]:
+    """Yield the services that have yet to show that they exit by design.
+
+    A job or timer needs one run for that. A worker needs two, since one exit may be a server's.
+    """
+    finished = {use.task for use in record.uses if use.at > since} & record.finished_runs
+    for name, service in layout.SERVICES.items():
+        if len(finished.intersection(_tasks_of(record, name))) < min(len(service.runs), 2):
+            yield Violation("not recovered", service.secrets, since, f"{name} has too few runs")
+
+
+def not_on_aliases(record: Record, since: float) -> Iterator[Violation]:
+    """Yield the services that a deploy has not brought to log in with the aliases.
+
+    A job that the bridge had no reason to scale to 0 does not run again.
+    """
+    logged_in = {use.task for use in record.uses if use.result == "ok" and use.at > since}
+    before = next(s for s in reversed(record.snapshots) if s.at <= since)
+    for name, service in layout.UNCHANGED.items():
+        if service.is_job and not any(before.specs[name].values()):
+            continue
+        tasks = (task for task in _tasks_of(record, name).values() if task.id in logged_in)
+        if all(any(task.versions.values()) for task in tasks):
+            message = f"no task of {name} has logged in with the aliases since the last deploy"
+            yield Violation("not recovered", service.secrets, since, message)
 
 
 def _problem(record: Record, use: Use | None, now: float) -> str | None:
@@ -90,9 +149,9 @@ def bound(record: Record, last_fault: float) -> float:
     """Return the seconds after the last fault within which all must have recovered (I17).
 
     That is one lookup period, twice ``rollout.timeout``, and the time in which Swarm was updating
-    a service or a service was baking. A dropped user may show only at the next renewal.
+    a service or a service was baking. It begins once the replacements of all losses are due.
     """
-    shown = max((kill.at + kill.hidden_for for kill in record.kills.values()), default=0.0)
+    shown = max(_replacements_due(record), default=0.0)
     rolling, baked_at = 0.0, 0.0
     for before, after in pairwise(s for s in record.snapshots if s.at >= last_fault):
         if before.updating:
@@ -101,6 +160,15 @@ def bound(record: Record, last_fault: float) -> float:
             rolling += after.at - before.at
     hidden = max(0.0, shown - last_fault)
     return hidden + layout.POLL + 2 * layout.TIMEOUT + min(rolling, MOST_FOR_ROLLOUTS)
+
+
+def _replacements_due(record: Record) -> Iterator[float]:
+    """A dropped user may show only at the next renewal, and repeated losses bring a pause."""
+    losses: Counter[str] = Counter()
+    for kill in sorted(record.kills.values(), key=lambda kill: kill.at):
+        losses[kill.secret] += kill.secret in layout.ISSUED
+        pause = PAUSES[min(losses[kill.secret], len(PAUSES) - 1)]
+        yield kill.at + max(kill.hidden_for, pause)
 
 
 def unsynced(record: Record, sources: Collection[str], since: float) -> Iterator[Violation]:
@@ -114,6 +182,46 @@ def unsynced(record: Record, sources: Collection[str], since: float) -> Iterator
             elif claim.state != "Synced":
                 message = f"{source} says {claim.state} ({claim.reason}): {claim.message}"
                 yield Violation("not recovered", (secret,), claim.asked, message)
+
+
+# --- the bridge neither runs nor stops a job, and rolls back nothing that works -------------------
+
+
+def disturbed_jobs(record: Record) -> Iterator[Violation]:
+    """Yield the runs that the bridge has started or stopped. Deploys name only the aliases."""
+    for name, service in layout.SERVICES.items():
+        for task in _tasks_of(record, name).values() if service.is_job else ():
+            times = [use.at for use in record.uses if use.task == task.id]
+            if times and any(task.versions.values()):
+                message = f"task {task.id[:8]} of {name} ran, and no deploy had asked for it"
+                yield Violation("job disturbed", service.secrets, min(times), message)
+            stopped_at = record.stopped_runs.get(task.id)
+            if stopped_at and not _has_outage(record, stopped_at, stopped_at):
+                message = f"task {task.id[:8]} of {name} was cut short"
+                yield Violation("job disturbed", service.secrets, stopped_at, message)
+
+
+def needless_rollbacks(record: Record) -> Iterator[Violation]:
+    """Yield each return of a timer or worker to an older version while nothing was wrong."""
+    for before, after in pairwise(record.snapshots):
+        for name, service in layout.UNCHANGED.items():
+            for secret, left in before.specs.get(name, {}).items() if service.runs else ():
+                version = after.specs[name][secret]
+                if left and version and version < left and _was_calm(record, after.at):
+                    message = f"{name} went from version {left} to {version}, and no task failed"
+                    yield Violation("needless rollback", (secret,), after.at, message)
+
+
+def _was_calm(record: Record, at: float) -> bool:
+    """Return whether no outage, kill or failed login came within two ``rollout.timeout`` before."""
+    since = at - 2 * layout.TIMEOUT
+    failures = [use.at for use in record.uses if use.result != "ok"]
+    failures += [kill.at for kill in record.kills.values()]
+    return not _has_outage(record, since, at) and not any(since <= t <= at for t in failures)
+
+
+def _has_outage(record: Record, start: float, end: float) -> bool:
+    return any(o.start <= end and start <= o.end + AFTER_OUTAGE for o in record.outages)
 
 
 # --- no user is left over ------------------------------------------------------------------------

@@ -87,6 +87,8 @@ class Record:
         kills: By credential.
         written: The time and credential of each KV version, by secret and version.
         outdated: The credentials that were in use when a rotation was requested.
+        finished_runs: The ids of the tasks that ran to their end, and exited with 0.
+        stopped_runs: When a task was stopped before the end of its run, by its id.
         steps: The time and description of all that the schedule did.
     """
 
@@ -98,6 +100,8 @@ class Record:
     outages: list[Outage] = field(default_factory=list)
     written: dict[str, dict[int, tuple[float, str]]] = field(default_factory=dict)
     outdated: set[str] = field(default_factory=set)
+    finished_runs: set[str] = field(default_factory=set)
+    stopped_runs: dict[str, float] = field(default_factory=dict)
     steps: list[tuple[float, str]] = field(default_factory=list)
 
     def clock(self, moment: float) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
 
+from tests.chaos import audit
 from tests.chaos.guards import REFUSAL
 from tests.chaos.judge import Violation
 from tests.chaos.record import Record
@@ -17,7 +18,16 @@ Entry = tuple[float, str, str]
 """A line of the history: its time, its secret unless it concerns all, and its text."""
 
 _OMITTED = ("timestamp", "bridge", "level", "event", "instance", "rotation", "docker_secret")
-JUDGEMENTS = ("refused login", "not recovered", "user left over", "false claim", REFUSAL)
+JUDGEMENTS = (
+    "refused login",
+    "not recovered",
+    "user left over",
+    "false claim",
+    "job disturbed",
+    "needless rollback",
+    audit.JUDGEMENT,
+    REFUSAL,
+)
 
 
 def print_figures(record: Record, times: dict[str, str], violations: Sequence[Violation]) -> None:
@@ -32,6 +42,9 @@ def print_figures(record: Record, times: dict[str, str], violations: Sequence[Vi
         "credentials that tasks had": len({use.credential for use in record.uses}),
         "of these, killed or bad by the schedule": len(record.kills),
         "tasks started": len({use.task for use in record.uses}),
+        "runs of jobs, timers and workers: ended; stopped": (
+            f"{len(record.finished_runs)}; {len(record.stopped_runs)}"
+        ),
         "logins": len(record.uses),
         "refused; failed otherwise": f"{results['refused']}; {results['other']}",
         "kill to last refusal: median; longest": (
@@ -42,9 +55,9 @@ def print_figures(record: Record, times: dict[str, str], violations: Sequence[Vi
         "claims of `unused` checked": sum(bool(claim.unused) for claim in record.claims),
         **{f"violations: {judgement}": counts[judgement] for judgement in JUDGEMENTS},
     }
-    print(f"\n| {'figure':44} | value |\n| {'-' * 44} | ----- |")
+    print(f"\n| {'figure':48} | value |\n| {'-' * 48} | ----- |")
     for figure, value in rows.items():
-        print(f"| {figure:44} | {value} |")
+        print(f"| {figure:48} | {value} |")
 
 
 def print_violations(
@@ -75,6 +88,7 @@ def keep_evidence(scene: Scene, record: Record, folder: Path) -> None:
         shutil.copy(bridge.log, folder)
     services = scene.nodes.engine("m1").describe(scene.lab.prefix)
     (folder / "tasks.txt").write_text("".join(f"{n}\n{text}\n\n" for n, text in services.items()))
+    (folder / "report.md").write_text(scene.command("evidence", "--report"))
     (folder / "status.txt").write_text(scene.command("status", "--wide"))
 
 
@@ -115,6 +129,8 @@ def _changes(record: Record) -> Iterator[Entry]:
 def _log_lines(scene: Scene) -> Iterator[Entry]:
     for bridge in scene.all_bridges:
         for line in bridge.lines():
+            if line["event"] == "audit":
+                continue  # it repeats the line of its action
             at = datetime.fromisoformat(line["timestamp"]).timestamp()
             fields = " ".join(f"{key}={line[key]}" for key in line if key not in _OMITTED)
             secret = line.get("secret", "").removeprefix(scene.lab.prefix)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -23,7 +24,6 @@ from tests.support.swarm import IMAGE
 from tests.support.vault import VaultServer
 
 STATUS_PREFIX = "status"
-STACK = "shop"
 PKI = "pki"
 
 
@@ -60,8 +60,10 @@ class Scene:
         self.lab = _Lab(directory.path / "lab", self.nodes.engine("m1"), self.vault)
         self.database = Database(self.vault, self.postgres, self.lab.prefix)
         self.load = LoginLoad(
-            self.lab, self.postgres, self.database, STACK, secret="", create=False
+            self.lab, self.postgres, self.database, "all", secret="", create=False
         )
+        self.runs = self.lab.folder / "runs"
+        self.runs.mkdir()
         self.hosts = {name: self.nodes.engine(name).host for name in self.nodes.managers}
         self.guards = Guards(self.lab, self.hosts) if guarded else None
         if self.guards:
@@ -74,12 +76,12 @@ class Scene:
         cleanup.callback(self._kill_bridges)
 
     def start(self) -> None:
-        """Start the bridges, and deploy the stack once they have mirrored every secret."""
+        """Start the bridges, and deploy the stacks once they have mirrored every secret."""
         self.start_bridge("m1")
         names = {self._first_name(secret) for secret in layout.SECRETS}
         eventually(lambda: names <= self.lab.swarm.secret_names())
         self.start_bridge("m2")
-        error = self.deploy()
+        error = self.deploy() or self.redeploy()
         assert not error, error
 
     def start_bridge(self, manager: str) -> None:
@@ -137,15 +139,19 @@ class Scene:
             if secret == layout.CERTIFICATE:
                 file["file"] = "crt"
             users = [name for name, service in layout.SERVICES.items() if secret in service.secrets]
-            lab.issued(secret, {f"{STACK}_{name}": file for name in users}, **self._keys(secret))
+            lab.issued(
+                secret, {layout.full_name(name): file for name in users}, **self._keys(secret)
+            )
         lab.settings(
             docker={},  # each process names its manager by DOCKER_HOST
+            audit={"file": str(lab.folder / "audit.jsonl")},
             poll={"interval": f"{layout.POLL}s"},
             retain={"min_age": "2m"},  # the bridge says `unused` only of versions that it keeps
             rollout={
                 "bake": f"{layout.BAKE}s",
                 "timeout": f"{layout.TIMEOUT}s",
-                "max_in_flight": 2,
+                "max_in_flight": 3,
+                "on_finished_job": "scale_to_zero",
             },
         )
         custody = {
@@ -179,7 +185,7 @@ class Scene:
             keys["precheck"] = f"postgresql://{server}/{self.database.name}"
         return {**keys, "format": "json"}
 
-    # --- the stack -------------------------------------------------------------------------------
+    # --- the stacks ------------------------------------------------------------------------------
 
     def deploy(self, *released: str) -> str | None:
         """Deploy as a pipeline does, by aliases and ``render``; return the error, if any.
@@ -192,19 +198,27 @@ class Scene:
         rendered = yaml.safe_load(self.command("render"))
         if not rendered:
             return "`render` failed"
-        secrets = {}
+        names = {}
         for secret in layout.SECRETS:
             key = self._key(secret)
             name = key if secret in layout.ALIASED else rendered["secrets"].get(key, {}).get("name")
             if not name:
                 return f"`render` has no version of {secret}"
-            secrets[secret] = {"external": True, "name": name}
+            names[secret] = name
+        return self._deploy(layout.RENDERED_STACK, layout.RELEASED, names)
+
+    def redeploy(self) -> str | None:
+        """Deploy the file that never changes, as a GitOps tool does; return the error, if any."""
+        names = {secret: self._key(secret) for secret in layout.ALIASED}
+        return self._deploy(layout.UNCHANGED_STACK, layout.UNCHANGED, names)
+
+    def _deploy(self, stack: str, services: Iterable[str], names: dict[str, str]) -> str | None:
         document = {
-            "services": {name: self._service(name) for name in layout.SERVICES},
-            "secrets": secrets,
+            "services": {name: self._service(name) for name in services},
+            "secrets": {secret: {"external": True, "name": name} for secret, name in names.items()},
             "networks": {"host": {"external": True, "name": "host"}},
         }
-        deployer = Deployer(self.lab, STACK, document)
+        deployer = Deployer(self.lab, stack, document)
         return None if deployer.deploy() else deployer.failures[-1][1].strip()
 
     def _key(self, secret: str) -> str:
@@ -221,11 +235,11 @@ class Scene:
         ]
         arguments = [str(self.postgres.port), self.database.name, *service.required]
         update = {"order": service.order, "monitor": "1s"}
-        return {
+        server: Json = {
             "image": IMAGE,
             "command": [sys.executable, "-B", "-m", client.__name__, *arguments],
             "environment": {"TASK": "{{.Task.ID}}", "RELEASE": str(self._releases[name])},
-            "volumes": [*volumes, f"{ROOT / 'tests'}:/tests:ro"],
+            "volumes": [*volumes, f"{ROOT / 'tests'}:/tests:ro", f"{self.runs}:{client.RUNS}"],
             "networks": ["host"],
             "secrets": [{"source": s, "target": f"{client.FOLDER}/{s}"} for s in service.secrets],
             "healthcheck": {
@@ -238,8 +252,21 @@ class Scene:
             "deploy": {
                 "replicas": service.replicas,
                 "endpoint_mode": "dnsrr",
-                "restart_policy": {"delay": "2s"},
+                "restart_policy": {"delay": f"{service.restart_delay}s"},
                 "update_config": {**update, "failure_action": "rollback"},
                 "rollback_config": update,
             },
         }
+        return _exiting(name, server) if service.runs else server
+
+
+def _exiting(name: str, server: Json) -> Json:
+    """Return a service that exits by design: without a health check, with Swarm's defaults."""
+    service = layout.SERVICES[name]
+    restart = {"condition": "none"} if service.is_job else server["deploy"]["restart_policy"]
+    runs = {"SERVICE": name, "RUNS": " ".join(map(str, service.runs))}
+    return {
+        **{key: value for key, value in server.items() if key != "healthcheck"},
+        "environment": server["environment"] | runs,
+        "deploy": {"endpoint_mode": "dnsrr", "restart_policy": restart},
+    }

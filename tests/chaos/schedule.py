@@ -1,10 +1,9 @@
 """Draws the faults of a run from a seed.
 
-It leaves out what no bridge can survive, or what is documented to need an operator:
+It leaves out what no bridge can survive:
 
 - Vault is never sealed for as long as a lease lasts.
 - No bridge is killed while there is no quorum: its successor could not learn of the leases.
-- No secret loses more than two credentials, since the third in an hour is ``LeaseUnstable``.
 """
 
 from __future__ import annotations
@@ -21,6 +20,7 @@ class Kind(StrEnum):
     BAD_VALUE = "bad value"
     BAD_ROLE = "bad role"
     DEPLOY = "deploy"
+    REDEPLOY = "deploy unchanged"
     KILL_LEADER = "kill leader"
     KILL_GUARD = "kill guard"
     CUT_OFF = "cut off managers"
@@ -74,7 +74,7 @@ class _Dealer:
         self._random = random.Random(seed)
         self._seconds = seconds
         self._faults: list[Fault] = []
-        self._spared = list(layout.ISSUED)
+        self._unlucky = self._random.choice(layout.DYNAMIC)
 
     def deal(self) -> list[Fault]:
         deck: list[Kind] = []
@@ -87,6 +87,7 @@ class _Dealer:
             # Short gaps let faults meet; long ones let the bridge come to rest and say so.
             now = round(now + usual_gap * self._random.choice((0.1, 0.3, 1, 1, 2.5)), 1)
         self._faults.append(self._mass_loss())
+        self._faults += self._redeploys()
         return sorted(self._faults, key=lambda fault: fault.at)
 
     def _mass_loss(self) -> Fault:
@@ -95,6 +96,13 @@ class _Dealer:
         while self._is_under_way((Kind.SEAL,), at):
             at += 1
         return Fault(at, Kind.REVOKE, layout.DYNAMIC)
+
+    def _redeploys(self) -> list[Fault]:
+        """Deploy the unchanged stack periodically, whenever the swarm has a quorum."""
+        period = min(layout.REDEPLOY, self._seconds / 2)
+        times = (round(period * (turn + 0.5), 1) for turn in range(int(self._seconds / period)))
+        possible = (at for at in times if not self._is_under_way(QUORUM, at, _ELECTION))
+        return [Fault(at, Kind.REDEPLOY) for at in possible]
 
     def _new_deck(self) -> list[Kind]:
         deck = [Kind.ROTATE, Kind.BAD_VALUE, Kind.DEPLOY, Kind.KILL_LEADER, Kind.SEAL, *LOSSES]
@@ -127,9 +135,6 @@ class _Dealer:
             return not self._is_under_way((kind,), now, 1)
         if kind in (Kind.SEAL, Kind.BAD_VALUE, Kind.BAD_ROLE):
             return not self._is_under_way((kind,), now, layout.TIMEOUT)
-        if kind in LOSSES:  # spread them over the run
-            lost = len(layout.ISSUED) - len(self._spared)
-            return lost < 2 + now / max(self._seconds, _LONG) * (len(layout.ISSUED) - 2)
         return True
 
     def _is_under_way(self, kinds: tuple[Kind, ...], now: float, margin: float = 0.0) -> bool:
@@ -146,7 +151,7 @@ class _Dealer:
             case Kind.BAD_ROLE:
                 return self._lasting(kind, now, (layout.PRECHECKED,), 5, 15)
             case Kind.DEPLOY:
-                return Fault(now, kind, (choose(list(layout.SERVICES)),))
+                return Fault(now, kind, (choose(list(layout.RELEASED)),))
             case Kind.KILL_LEADER:
                 return self._lasting(kind, now, (), 1, 5)
             case Kind.CUT_OFF | Kind.POWER_OFF:
@@ -163,11 +168,9 @@ class _Dealer:
         lasts = round(min(self._random.uniform(least, most), self._seconds / 3))
         return Fault(now, kind, targets, lasts) if now + lasts <= self._seconds else None
 
-    def _loss(self, kind: Kind, now: float) -> Fault | None:
+    def _loss(self, kind: Kind, now: float) -> Fault:
+        """Half of all losses hit one secret, so that it has many in a row."""
         # Vault cannot create a static role's user again, and a certificate has none.
-        candidates = [s for s in self._spared if kind == Kind.REVOKE or s in layout.DYNAMIC]
-        if not candidates:
-            return None
-        secret = self._random.choice(candidates)
-        self._spared.remove(secret)
-        return Fault(now, kind, (secret,))
+        candidates = layout.ISSUED if kind == Kind.REVOKE else layout.DYNAMIC
+        any_secret = self._random.choice(candidates)
+        return Fault(now, kind, (self._random.choice((self._unlucky, any_secret)),))

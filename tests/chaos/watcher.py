@@ -74,6 +74,9 @@ class Watcher:
                 if (since := revoked[login.user]) and login.time > since:
                     result = "refused"
             self._record.uses.append(Use(login.time, task, secret, login.user, result))
+        self._record.finished_runs = {file.stem for file in self._scene.runs.glob("*.ended")}
+        stopped = self._scene.runs.glob("*.stopped")
+        self._record.stopped_runs = {file.stem: file.stat().st_mtime for file in stopped}
 
     def _revocation_time(self, serial: str) -> float | None:
         revoked = self._scene.vault.get(f"{PKI}/cert/{serial}").get("revocation_time_rfc3339")
@@ -93,11 +96,7 @@ class Watcher:
             frozenset(
                 n for n, state in states.items() if state in ("updating", "rollback_started")
             ),
-            tuple(
-                Task(t["ID"], names[t["ServiceID"]], _is_running(t), _versions(t["Spec"]))
-                for t in tasks
-                if t["ServiceID"] in names
-            ),
+            tuple(_task(t, names[t["ServiceID"]]) for t in tasks if t["ServiceID"] in names),
         )
         self._record.snapshots.append(snapshot)
         for secret in self._engine.call("GET", "/secrets"):
@@ -146,8 +145,9 @@ def _claim(asked: float, source: str, secret: str, document: Json) -> Claim:
     )
 
 
-def _is_running(task: Json) -> bool:
-    return task["Status"]["State"] == task["DesiredState"] == "running"
+def _task(raw: Json, service: str) -> Task:
+    running = raw["Status"]["State"] == raw["DesiredState"] == "running"
+    return Task(raw["ID"], service, running, _versions(raw["Spec"]))
 
 
 def _versions(template: Json) -> dict[str, int | None]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
@@ -104,14 +105,84 @@ def test_schedules_hold_only_faults_that_a_bridge_can_survive(seconds):
     for seed in range(20):
         faults = draw(seed, seconds)
         assert faults == draw(seed, seconds)
-        losses = Counter(s for fault in faults if fault.kind in LOSSES for s in fault.targets)
-        assert max(losses.values()) <= 2
+        assert any(fault.kind == Kind.REDEPLOY for fault in faults) or seconds < 900
         assert any(fault.targets == layout.DYNAMIC for fault in faults)
         for outage in (fault for fault in faults if fault.kind in QUORUM):
             during = {fault.kind for fault in faults if outage.at <= fault.at <= outage.end}
-            assert Kind.KILL_LEADER not in during
+            assert during.isdisjoint({Kind.KILL_LEADER, Kind.DEPLOY, Kind.REDEPLOY})
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_long_schedule_has_every_kind_of_fault(seed):
     assert {fault.kind for fault in draw(seed, 900)} == set(Kind) - {Kind.KILL_GUARD}
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_long_schedule_takes_more_than_two_credentials_from_a_secret(seed):
+    faults = draw(seed, 900)
+    losses = Counter(s for fault in faults if fault.kind in LOSSES for s in fault.targets)
+    assert max(losses.values()) > 2
+
+
+@pytest.mark.parametrize(("losses", "pause"), [(2, 0), (3, 30), (4, 60), (9, 180)])
+def test_repeated_losses_extend_the_bound_by_a_few_minutes_at_most(losses, pause):
+    record = Record(kills={f"user{number}": Kill(0, "orders") for number in range(losses)})
+    assert judge.bound(record, 0) == pause + layout.POLL + 2 * layout.TIMEOUT
+
+
+def with_tasks(record: Record, at: float, service: str, version: int | None) -> Task:
+    """Add a snapshot in which a service has a new task, which logs in; None is the alias."""
+    last = record.snapshots[-1]
+    versions = dict.fromkeys(layout.SERVICES[service].secrets, version)
+    task = Task(f"{service}-{at}", service, True, versions)
+    tasks = (*(other for other in last.tasks if other.service != service), task)
+    record.snapshots.append(Snapshot(at, last.specs | {service: versions}, frozenset(), tasks))
+    record.uses += [Use(at, task.id, secret, f"x-{secret}-1#a", "ok") for secret in versions]
+    return task
+
+
+@pytest.mark.parametrize(("silent_for", "is_recovered"), [(25, True), (35, False)])
+def test_a_timer_may_be_silent_for_its_delay_and_a_finished_job_for_ever(silent_for, is_recovered):
+    record = healthy()
+    (last,) = record.snapshots
+    resting = ("timer", "migrate")
+    record.snapshots = [
+        replace(last, tasks=tuple(replace(t, running=t.service not in resting) for t in last.tasks))
+    ]
+    record.uses = [
+        replace(use, at=use.at - silent_for) if use.task.startswith(resting) else use
+        for use in record.uses
+    ]
+    assert (not list(judge.unrecovered(record))) == is_recovered
+
+
+def test_a_job_is_disturbed_by_a_run_on_a_version_or_by_being_stopped():
+    record = Record(snapshots=[Snapshot(0, {}, frozenset(), ())])
+    deployed = with_tasks(record, 10, "migrate", None)
+    assert not list(judge.disturbed_jobs(record))
+    record.stopped_runs[deployed.id] = 11
+    with_tasks(record, 20, "migrate", 2)
+    assert [violation.at for violation in judge.disturbed_jobs(record)] == [11, 20]
+
+
+@pytest.mark.parametrize(
+    ("version", "refused_at", "violations"),
+    [(1, None, 2), (1, 290, 0), (1, 10, 2), (None, None, 0)],
+)
+def test_a_rollback_is_needless_unless_something_failed_lately(version, refused_at, violations):
+    record = healthy()
+    with_tasks(record, 280, "timer", 2)
+    with_tasks(record, 300, "timer", version)
+    if refused_at:
+        record.uses.append(Use(refused_at, "api0", "orders", "x-orders-1#a", "refused"))
+    assert len(list(judge.needless_rollbacks(record))) == violations
+
+
+def test_the_last_deploy_must_bring_every_service_of_its_stack_to_the_aliases():
+    record = healthy()
+    for service in ("portal", "timer", "consumer"):
+        with_tasks(record, END + 5, service, None)
+    (violation,) = judge.not_on_aliases(record, END + 1)
+    assert "migrate" in violation.message
+    with_tasks(record, END + 6, "migrate", None)
+    assert not list(judge.not_on_aliases(record, END + 1))
