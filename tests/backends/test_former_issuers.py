@@ -25,7 +25,6 @@ def test_certificate_of_a_revoked_former_issuer_is_replaced_at_once(lab, pki, be
     root, serial = below(pki)
     former = lab.vault.get(f"{pki}/issuer/default")["issuer_id"]
     lab.service("web")
-    # With a named issuer, the policy lets the bridge read no other one in full.
     section = _section(pki, revoke=True, **({"issuer_ref": "default"} if how == "by name" else {}))
     lab.issued("tls", {"web": {}}, pki=section, files=_FILES, lease={"grace": "1s"})
     grant(lab)

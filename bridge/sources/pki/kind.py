@@ -195,8 +195,7 @@ class Pki(Kind[PkiRole, PkiSection]):
 
 
 def _issuer_rule(source: PkiRole) -> Rule:
-    """Return the rule to read the issuer; a glob, if the role may choose any of its mount."""
-    api_path = f"{source.mount}/issuer/{source.issuer_ref or '*'}"
+    """Return the rule to read the mount's issuers: a certificate in use may be a former one's."""
     return Rule(
-        api_path, ("read",), "see whether the issuer is revoked", glob=not source.issuer_ref
+        f"{source.mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True
     )
