@@ -101,3 +101,14 @@ def test_a_successor_waits_ready_for_the_restart_delay_and_an_update_does_not(si
     side.roll(service, "two")
     side.until(lambda: states("two") == waiting)
     assert states("one") == [("complete", "shutdown"), ("shutdown", "shutdown")]
+
+
+def test_the_successor_of_a_task_on_a_drained_node_does_not_wait(side):
+    side.secret("one")
+    service = side.deploy_exiting("timer", "one", {"Condition": "any", "Delay": HOUR})
+    side.until_running(service, "one")
+    (first,) = side.running(service)
+    side.drain()
+    side.until(lambda: first not in side.running(service))
+    side.room()
+    side.until_running(service, "one")

@@ -9,7 +9,7 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
   finished even if the update has been stopped by then.
 - With ``start-first`` a task that fails before it runs leaves the old one of its slot alone.
 - An updater waits for the tasks that it has begun, however long: on a node that is down, for ever.
-- A restart waits for the policy's delay; an update does not.
+- A restart waits for the policy's delay, unless the node was drained. An update does not wait.
 - A replicated job has no updater. Each write of it begins a new iteration.
 """
 
@@ -131,18 +131,20 @@ class Orchestrator:
 
     def _restart(self, service: Json) -> None:
         """Replace tasks that failed, and those that must leave their nodes; by the present spec."""
-        for slot, tasks in self._cluster.slots(service).items():
+        for tasks in self._cluster.slots(service).values():
             for task in tasks:
                 if ended(task) or self._cluster.must_leave(task):
                     task["DesiredState"] = "shutdown"
                     if is_restarted(task):
-                        self._start_successor(service, slot)
+                        self._start_successor(service, task)
                 elif self._delayed.get(task["ID"], inf) <= self._store.clock():
                     task["DesiredState"] = "running"
 
-    def _start_successor(self, service: Json, slot: int) -> None:
-        delay = service["Spec"]["TaskTemplate"]["RestartPolicy"]["Delay"] / _NANO
-        task = self._cluster.start(service, slot, desired="ready" if delay else "running")
+    def _start_successor(self, service: Json, former: Json) -> None:
+        delay = former["Spec"]["RestartPolicy"]["Delay"] / _NANO
+        if self._cluster.must_leave(former) and not self._cluster.is_down(former):
+            delay = 0  # its node is drained
+        task = self._cluster.start(service, former["Slot"], desired="ready" if delay else "running")
         if delay:
             self._delayed[task["ID"]] = self._store.clock() + delay
 
