@@ -8,7 +8,7 @@ from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
 from tests.model.machine import Machine
-from tests.model.promises import Promises, held_by, ids
+from tests.model.promises import Promises, Update, ids
 from tests.model.runs import EITHER, step, tuples
 from tests.model.stack import Stack
 from tests.model.test_deploys import KvStack, LeasedDeploys
@@ -154,17 +154,12 @@ class Exiting(Promises):
         ]
         return well[: count_of(self.spec_of_a())]
 
-    def _is_in_flight(self, update, raw: Json) -> bool:
+    def _is_in_flight(self, update: Update, raw: Json) -> bool:
         """An update of ``a`` has converged once each slot has started a task."""
         if self.form is None or raw["ID"] != self.ids["a"]:
             return super()._is_in_flight(update, raw)
-        tasks = (t for t in self.swarm.tasks([raw["ID"]]) if t["ID"] not in update.history)
-        return (
-            raw["Spec"]["TaskTemplate"] == update.template
-            and self.clock() < update.at + self.desired.rollout.timeout
-            and len(self.up_to_date(raw)) < replicas_of(raw)
-            and not any(ended(task) and held_by(task) == ids(raw["Spec"]) for task in tasks)
-        )
+        has_converged = len(self.up_to_date(raw)) >= replicas_of(raw)
+        return not has_converged and super()._is_in_flight(update, raw)
 
 
 class ExitingInAStack(Stack, Exiting):
@@ -185,6 +180,7 @@ class Kinds(Exiting, Model):
     Attributes:
         is_blameless: Whether nothing has happened yet that could justify a rollback, apart from
             failed tasks.
+        had_no_image: The names of the services whose image was ever missing.
     """
 
     left_out = frozenset(
@@ -200,6 +196,7 @@ class Kinds(Exiting, Model):
     def __init__(self) -> None:
         super().__init__()
         self.is_blameless = True
+        self.had_no_image: set[str] = set()
 
     @step(
         form=list(FORMS),
@@ -251,6 +248,7 @@ class Kinds(Exiting, Model):
 
     def tick(self) -> None:
         super().tick()
+        self.had_no_image |= self.swarm.imageless
         nodes = self.swarm.nodes()
         is_drained = any(node["Spec"]["Availability"] != "active" for node in nodes)
         if is_drained or self.nodes_down() or self.swarm.unplaced or self.swarm.imageless:
@@ -297,6 +295,9 @@ class Kinds(Exiting, Model):
 
     def trouble_ends(self) -> None:
         super().trouble_ends()
+        if "a" in self.had_no_image:
+            # Swarm itself tries the image again only after the restart delay.
+            self.time_passes_unseen(self.form.delay or 0)
         if self.holds_its_job:
             self.the_job_is_held()
             self.scale_a(0)
