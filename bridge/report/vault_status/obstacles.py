@@ -57,14 +57,12 @@ def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
     if service.always_restarts:
         step = f"give {service.name} `kind: worker`, since Swarm restarts it and it never finishes"
         return Obstacle(text, step, holds=True)
-    if service.has_count:
-        step = "set `rollout.on_finished_job: scale_to_zero`"
-        if service.kind == Kind.REPLICATED:
-            scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
-            step += f"; or once {service.name} has finished, `{scale}`"
-        return Obstacle(text, step, holds=True)
+    step = "set `rollout.on_finished_job: scale_to_zero`, or " if service.has_count else ""
+    if service.kind == Kind.REPLICATED:
+        scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
+        return Obstacle(text, f"{step}once {service.name} has finished, `{scale}`", holds=True)
     remove = encode.shell("docker", "service", "rm", service.name)
-    step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
+    step += f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
     step += f" {secret} if it is listed"
     if any(service in users for users in swarm.services_by_alias.values()):
         step += "; the next deploy creates it again"
