@@ -77,9 +77,14 @@ def _baseline(case: _Case) -> References | None:
             continue
         if version.rolled_back or case.marked_by(version) not in (None, By.SERVICE):
             return None  # it was rejected; a mark that blames the service does not count
-    references = tuple(_existing_reference(ref, case.swarm) for ref in record.before)
+    return _restorable(record.before, case)
+
+
+def _restorable(recorded: Iterable[Mapping[str, Any]], case: _Case) -> References | None:
+    """Return recorded references as the engine accepts them now; None if it would not."""
+    references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
     if any(_is_removed_alias(reference, case) for reference in references):
-        return None  # the engine would refuse the update
+        return None
     return references
 
 
