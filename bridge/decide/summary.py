@@ -53,8 +53,7 @@ def summarise(
     changes = changed_contents(versions.targets)
     ages = _ages(versions.targets, context)
     overdue = {name: age.notice for name, age in ages.items() if age.notice}
-    refused = {h.secret: h for h in decision.holds if h.reason == Reason.WISH_REFUSED}
-    notices = changes | overdue | refused
+    notices = changes | overdue | _refused_requests(decision)
     conditions, holds = _conditions(
         decision.holds, versions, services, credentials, context, notices=notices
     )
@@ -66,14 +65,12 @@ def summarise(
     conditions = tuple(with_causes(conditions, versions.targets, holds, context))
     names = frozenset(secret.name for secret in context.desired.secrets)
     moving = services.moving or _is_waited_for(wanted, conditions, context)
-    wake = (*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values()))
-    wake += tuple(age.overdue_at for age in ages.values())
     return Plan(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
         holds=tuple(map(with_plain_message, holds)),
         conditions=conditions,
         notices=(*decision.notices, *changes.values(), *overdue.values()),
-        wake_at=min((at for at in wake if at > context.now), default=None),
+        wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,
         doubtful=frozenset(t.secret.name for t in versions.targets if _needs_confirmation(t)),
@@ -83,6 +80,16 @@ def summarise(
         rollouts=services.rollouts,
         unconfirmed=_unconfirmed_ids(versions.targets),
     )
+
+
+def _refused_requests(decision: Decision) -> dict[str, Hold]:
+    return {hold.secret: hold for hold in decision.holds if hold.reason == Reason.WISH_REFUSED}
+
+
+def _next_wakeup(decision: Decision, ages: Iterable[Age], context: Context) -> float | None:
+    times = [*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values())]
+    times += (age.overdue_at for age in ages)
+    return min((at for at in times if at > context.now), default=None)
 
 
 def _unconfirmed_ids(targets: Iterable[Target]) -> frozenset[str]:

@@ -71,27 +71,34 @@ def _is_decided(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bo
 
 def conclusion(goal: Goal, verdicts: Verdicts) -> Iterator[str]:
     """Yield the last lines of ``wait``: the outcome, its causes, and the next steps."""
-    code = exit_code(verdicts)
     subject = goal.subject.replace("the", "The", 1) if goal.is_request else goal.subject
-    steps = [verdict.to_do for verdict in verdicts.values() if verdict.to_do]
     if warning := old_write_warning(goal):
         yield warning
-    if code == Exit.DONE:
-        written = (
-            f", written {_when_written(goal)}," if goal.current and not goal.is_request else ""
-        )
-        note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
-        yield f"{subject}{written} has reached all tasks.{note}"
+    if exit_code(verdicts) == Exit.DONE:
+        yield _success_line(subject, goal, verdicts)
+        steps = [verdict.to_do for verdict in verdicts.values() if verdict.to_do]
     else:
-        outcome = "failed" if code == Exit.ROLL_FAILED else "is not confirmed"
-        keep_former = all(verdict.keep_former for verdict in verdicts.values())
-        yield f"{subject} {outcome}.{' Do not revoke the former value.' if keep_former else ''}"
+        yield _failure_line(subject, verdicts)
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
         yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
         steps = [verdict.to_do for verdict in unfinished.values() if verdict.to_do]
         steps = steps or ["wait again; if nothing changes, tell the swarm's operators"]
     yield from (f"To do: {encode.line(step)}" for step in dict.fromkeys(steps))
+
+
+def _success_line(subject: str, goal: Goal, verdicts: Verdicts) -> str:
+    if goal.current and not goal.is_request:
+        subject += f", written {_when_written(goal)},"
+    note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
+    return f"{subject} has reached all tasks.{note}"
+
+
+def _failure_line(subject: str, verdicts: Verdicts) -> str:
+    outcome = "failed" if exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
+    if all(verdict.keep_former for verdict in verdicts.values()):
+        return f"{subject} {outcome}. Do not revoke the former value."
+    return f"{subject} {outcome}."
 
 
 def old_write_warning(goal: Goal) -> str:

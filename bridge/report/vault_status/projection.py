@@ -261,6 +261,11 @@ class _Secret:
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
         )
+        return wording.with_obstacles(self._with_words(status, current), waits_for)
+
+    def _with_words(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
+        """Return the document with its summary and its next step."""
+        condition, swarm = self.condition, self.world.swarm
         reason = condition.cause or self.cause or self._hold_reason() or condition.reason
         in_use = [v.identity.version for v in reversed(self.versions) if v.id in swarm.live_ids]
         has_current = current is not None and current.id in swarm.live_ids
@@ -276,7 +281,7 @@ class _Secret:
             holds={hold.reason for hold in self.holds},
             requests=self.requests,
         )
-        return wording.with_obstacles(replace(status, summary=summary, to_do=to_do), waits_for)
+        return replace(status, summary=summary, to_do=to_do)
 
     def _error(self) -> str:
         """Return the cause alone of the failure that the secret's message is about, if any."""
