@@ -62,7 +62,7 @@ def _configuration(paths: Sequence[Source] = PATHS, **vault: Any) -> Configurati
 @pytest.fixture(autouse=True)
 def _swarm(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(daemon_client, "Swarm", lambda _: SimpleNamespace(close=lambda: None))
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: SWARM)
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: SWARM)
     monkeypatch.setattr(daemon_client, "SECOND_LOOK", 0.0)
     # Bridges of tests that run at the same time on this machine have other addresses.
     monkeypatch.setattr(endpoint, "_address", lambda name: f"\0{name}-{os.getpid()}")
@@ -157,7 +157,7 @@ def test_a_lease_that_the_bridge_knows_to_be_gone_is_not_doubted(
     twice = ",".join(timestamp(NOW - ago) for ago in (3000, 10))
     lost = generation_secret(3, labels={VANISHED: twice})
     world = leased_world([lost], [service_of("api", "db_v3")], {"db_v3": seen(Gone(), Gone())})
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: world.swarm)
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: world.swarm)
     monkeypatch.setattr(
         daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
     )
@@ -173,7 +173,7 @@ def test_failed_renewal_is_reported_as_a_hold(monkeypatch: pytest.MonkeyPatch) -
     secret = generation_secret(1)
     views = {"db_v1": seen(life(450.0, 150.0), custody())}
     world = leased_world([secret], [service_of("api", "db_v1")], views)
-    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_: world.swarm)
+    monkeypatch.setattr(daemon_client, "look_at_swarm", lambda *_, **__: world.swarm)
     monkeypatch.setattr(
         daemon_client, "time", SimpleNamespace(time=lambda: NOW, sleep=lambda _: None)
     )
