@@ -104,14 +104,14 @@ def stack_has_guard() -> bool:
     """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
     if not is_launched():
         return False
-    from bridge.cli.init.stack import has_guard
     from bridge.model.swarm.service import GUARD
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.guarding import SERVICE
     from bridge.sidecar.launcher import Launcher
+    from bridge.sidecar.stack_file import read_stack
 
     launcher = Launcher.of(os.environ)
-    if has_guard(launcher.stack_file):
+    if read_stack(launcher.stack_file, os.environ).guarded:
         return True
     with open_engine() as engine:
         proxy = engine.services(launcher.stack).get(f"{launcher.stack}_{SERVICE}")

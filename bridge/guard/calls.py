@@ -217,9 +217,7 @@ class _Call:
             (mode,) = spec["Mode"]
             spec["Mode"][mode][COUNTS[mode]] = 0
         if after != before:
-            container = spec["TaskTemplate"]["ContainerSpec"]
-            as_read = dict(zip(before, container.get("Secrets") or (), strict=True))
-            container["Secrets"] = [as_read.get(ref) or ref.write() for ref in after]
+            _set_references(spec, after)
         if woken:
             spec["Labels"] = labels | {WOKEN: woken}
         write = Write(
@@ -260,6 +258,13 @@ class _Call:
     def _find_secrets(self, **filters: list[str]) -> dict[str, DockerSecret]:
         listed = self._get("/secrets", filters=json.dumps(filters))
         return {raw["ID"]: _docker_secret(raw) for raw in listed}
+
+
+def _set_references(spec: Json, references: list[Reference]) -> None:
+    """Replace a spec's references; those that stay keep the engine's own form."""
+    container = spec["TaskTemplate"]["ContainerSpec"]
+    as_read = dict(zip(references_in(spec), container.get("Secrets") or (), strict=True))
+    container["Secrets"] = [as_read.get(ref) or ref.write() for ref in references]
 
 
 def _with_others(raw: Json, labels: dict[str, str]) -> dict[str, str]:

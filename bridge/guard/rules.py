@@ -196,12 +196,7 @@ class Rules:
         name, before = spec["Name"], references_in(spec)
         if GUARD in (spec.get("Labels") or ()):
             raise Refused(Rule.SERVICE, f"{name} is a guard")
-        if _is_job(spec) and not to_zero and count_in(spec) != 0:
-            raise Refused(Rule.SERVICE, f"{name} is a job, which the update would run again")
-        if to_zero and not _can_finish(spec):
-            raise Refused(Rule.SERVICE, f"{name} is no replicated job, so its count is fixed")
-        if (to_zero or _is_job(spec)) and set(after) == set(before):
-            raise Refused(Rule.SERVICE, f"the job {name} is updated only with a reference")
+        _check_job(spec, to_zero=to_zero, moves=set(after) != set(before))
         if after == before and not woken:
             raise Refused(Rule.SERVICE, f"the update of {name} changes no reference")
         if len(woken) > MAX_WOKEN:
@@ -271,6 +266,21 @@ def new_baselines(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
         if record.before
         and (service_id not in before or before[service_id].before != record.before)
     }
+
+
+def _check_job(spec: Json, *, to_zero: bool, moves: bool) -> None:
+    """Allow a count of 0 only for a job, and no update that would run a job again.
+
+    Args:
+        moves: Whether the update changes a reference.
+    """
+    name = spec["Name"]
+    if _is_job(spec) and not to_zero and count_in(spec) != 0:
+        raise Refused(Rule.SERVICE, f"{name} is a job, which the update would run again")
+    if to_zero and not _can_finish(spec):
+        raise Refused(Rule.SERVICE, f"{name} is no replicated job, so its count is fixed")
+    if (to_zero or _is_job(spec)) and not moves:
+        raise Refused(Rule.SERVICE, f"the job {name} is updated only with a reference")
 
 
 def _is_job(spec: Json) -> bool:
