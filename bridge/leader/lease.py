@@ -67,6 +67,7 @@ class Lease:
         watch_period: Seconds between two polls of one Vault path by this bridge; written with each
             renewal. 0 while it is not known.
         mine: The holder record that this bridge last wrote; None before its first write.
+        takeovers: How often this bridge has tried to take the lease while it was not the holder.
     """
 
     def __init__(
@@ -97,6 +98,7 @@ class Lease:
         self.other: Holder | None = None
         self.watch_period = 0.0
         self.mine: Holder | None = None
+        self.takeovers = 0
 
     @property
     def agrees(self) -> bool:
@@ -229,6 +231,8 @@ class Lease:
         if config is not None and holder and not self._is_free(config, holder):
             self._sent_at, self.other = None, holder
             return False
+        if holder is None or not self.is_held_by(holder):
+            self.takeovers += 1  # before the write, which may land without an answer
         holding = replace(self._me, at=timestamp(time.time()), watch_period=self.watch_period)
         labels = self._labels() | {HOLDER: holding.write()}
         labels |= {SEEN: self._report} if self._report else {}
@@ -305,6 +309,7 @@ class Lead:
         self.leader = ""
         self.begun = False
         self._lost = False
+        self._takeovers = 0
 
     def take(self) -> bool:
         """Take or keep the lease if possible; return whether this bridge leads.
@@ -314,7 +319,10 @@ class Lead:
         """
         leads = self.lease.hold()
         self.leader = self.lease.other.host if self.lease.other else ""
-        self.begun = leads and (self._lost or not self.leads)
+        # Another bridge may have led and exited since the last cycle, without this one seeing it.
+        took_over = self.lease.takeovers != self._takeovers
+        self.begun = leads and (self._lost or not self.leads or took_over)
+        self._takeovers = self.lease.takeovers
         self.leads, self._lost = leads, False
         return leads
 

@@ -16,6 +16,7 @@ class _Lease:
     def __init__(self, *answers: bool | Exception) -> None:
         self._answers = iter(answers)
         self.other = None
+        self.takeovers = 0
 
     def hold(self) -> bool:
         answer = next(self._answers)

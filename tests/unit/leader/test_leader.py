@@ -10,7 +10,7 @@ from typing import cast
 import pytest
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, SwarmUnreachable
-from bridge.leader.lease import Lease, holder_of
+from bridge.leader.lease import Lead, Lease, holder_of
 from bridge.model.cycle.leadership import HOLDER, Holder, lease_config_name
 from bridge.runtime.processes import has_ended, this_container, this_process
 from bridge.servers.swarm import Swarm
@@ -350,3 +350,18 @@ def test_error_on_the_first_attempt_is_raised(rivals: Rivals) -> None:
     rivals.fake.trouble = unreachable
     with pytest.raises(SwarmUnreachable):
         rivals.lease().hold()
+
+
+def test_leadership_begins_anew_if_another_bridge_has_led_unseen(rivals: Rivals) -> None:
+    """Its state and its end of the evidence chain are outdated then."""
+    lead, other = Lead(rivals.lease(), lambda: False), rivals.lease()
+    assert lead.take()
+    assert not other.hold()
+    rivals.later(TTL)
+    assert other.hold()
+    other.release()
+    assert lead.take()
+    assert lead.begun
+    rivals.later(TTL)
+    assert lead.take()
+    assert not lead.begun
