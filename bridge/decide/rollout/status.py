@@ -304,6 +304,8 @@ def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStat
     service, observed = rollout.service, rollout.observed
     latest = max(changes, key=lambda change: change.record.index)
     rollout.wake_updater = wake_of(service, observed, latest.record.at)
+    if observed.progress.runs.early:
+        rollout.wake_updater = None  # its runs are too short, so no further task should get it
     if rollout.wake_updater:
         return None  # the updater hangs on one task, and has not tried the others
 

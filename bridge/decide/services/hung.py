@@ -38,7 +38,7 @@ def wake_of(service: Service, observed: Observed, started_at: str) -> WakeUpdate
     if is_excused(service, observed):
         # Any write makes the engine resume a paused update.
         causes, fate = [_blamed_task_id(service)], "was lost with its node"
-        if exited_regularly(service, observed):
+        if _worker_exited(service, observed):
             reason, fate = Reason.ROLLING, "exited with 0, as on the former version"
         why = f"its update was paused for a task that {fate}; {progress.text}"
     else:
@@ -74,7 +74,12 @@ def is_excused(service: Service, observed: Observed) -> bool:
     """Return whether the engine paused the update for a task that did not fail."""
     if service.update != UpdateState.PAUSED:
         return False
-    return ended_with_its_node(service, observed) or exited_regularly(service, observed)
+    return ended_with_its_node(service, observed) or _worker_exited(service, observed)
+
+
+def _worker_exited(service: Service, observed: Observed) -> bool:
+    """Return whether the engine names a worker's exit with 0; one short run is no verdict."""
+    return _blamed_task_id(service) in observed.progress.runs.exited
 
 
 def exited_regularly(service: Service, observed: Observed) -> bool:

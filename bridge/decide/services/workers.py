@@ -33,6 +33,9 @@ LONGEST_RESTART = 10.0
 TIMER_DELAY = 10.0
 """The shortest restart delay, in seconds, that makes a service look like a timer."""
 
+_ENOUGH_RUNS = 3
+"""The number of runs that outweigh a shorter one on an earlier version."""
+
 _UNFINISHED_RUN = 2 * SHORTEST_RUN
 """The most seconds that count of a run which has not finished; later ones may be much shorter."""
 
@@ -48,6 +51,7 @@ class Runs:
         resting: Ids of those whose successor is about to run. They stand in for it.
         early: Whether a slot has exited too soon twice on the present spec, and none regularly.
         until: When the first of the resting tasks stops standing in; None without one.
+        exited: Ids of all tasks of a worker that exited with 0, after however short a run.
     """
 
     usual: float = 0.0
@@ -55,6 +59,7 @@ class Runs:
     resting: frozenset[str] = frozenset()
     early: bool = False
     until: float | None = None
+    exited: frozenset[str] = frozenset()
 
     def without_regular(self, tasks: Iterable[Task]) -> list[Task]:
         """Return the tasks apart from those that exited regularly."""
@@ -91,6 +96,7 @@ def runs_of(service: Service, context: Context) -> Runs:
         resting=frozenset(resting),
         early=_exits_early(service, runs_by_slot, usual),
         until=min(resting.values(), default=None),
+        exited=frozenset(run.task.id for runs in runs_by_slot for run in runs),
     )
 
 
@@ -238,6 +244,9 @@ def _measured_run(history: TaskHistory, recorded: float, up_for: float) -> float
     service = history.service
     runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
     usual = _shortest(runs) if runs else recorded
+    if recorded and (len(runs) < _ENOUGH_RUNS or _is_timer(service)):
+        # A slow start, or an outage of the managers, makes a run seem longer than it was.
+        usual = min(usual, recorded)
     if service.declared == ServiceKind.WORKER:
         return usual
     if service.serves and usual < SHORTEST_RUN:

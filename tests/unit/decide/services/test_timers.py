@@ -100,6 +100,23 @@ def test_a_worker_that_was_never_rolled_is_known_by_two_runs():
     assert condition(world(slot(1, 1), None)).state == State.DEGRADED
 
 
+def test_a_run_that_an_outage_has_lengthened_is_not_the_usual_one():
+    short = replace(BAKED, run=2.0)
+    assert measured(TIMER, ran_once(80), short) == 2.0
+    assert measured(API, slot(80, 80), short) == 2.0
+    assert measured(API, slot(80, 80, 80), short) == 80.0
+
+
+@pytest.mark.parametrize(("runs", "fails"), [((1,), False), ((1, 1), True)])
+def test_one_short_run_for_which_swarm_pauses_the_update_is_no_verdict(runs, fails):
+    message = "update paused due to failure or early termination of task t1"
+    paused = replace(API, update=UpdateState.PAUSED, update_message=message)
+    tasks = [replace(task, id=f"t{number}") for number, task in enumerate(slot(*runs))]
+    plan = plan_of(DESIRED, rolling(tasks, 40.0, paused))
+    assert (plan.conditions[0].reason == Reason.ROLL_FAILED) == fails
+    assert bool(actions_of(plan, WakeUpdater)) != fails
+
+
 def test_a_long_run_does_not_make_a_worker_a_server():
     assert measured(API, slot(8, 8, 8, last="running", ago=60)) == 8.0
     assert measured(API, slot(8, 8, 8, last="running", ago=6000)) == 0.0
