@@ -4,6 +4,7 @@ import pytest
 
 from tests.model.test_deploys import Deploys
 from tests.model.test_files import Files
+from tests.model.test_leased import LeasedModel
 from tests.model.test_model import Model
 
 WAVES = (("[ac]",), ("b",))
@@ -38,4 +39,29 @@ def test_a_task_on_a_node_that_is_down_does_not_count_during_another_rollout():
     model.an_image_goes_missing("a")
     model.a_node_dies("n2")
     model.wait_writes_the_trigger("key")
+    model.teardown()
+
+
+def test_a_dead_credential_of_a_pipeline_does_not_keep_another_one_from_being_replaced():
+    """I17: Swarm rolls ``mq`` back while ``db`` is dead, and only its pipeline could help that."""
+    model = LeasedModel()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(1, 3),
+        in_flight=2,
+        everybody=True,
+        lags=False,
+        default=20.0,
+        longest=120.0,
+        every=None,
+        verified=False,
+        kind="pipeline",
+        crashes=False,
+    )
+    model.seconds_pass(130)  # the pipeline's lease expires
+    model.falls_ill("b")
+    model.rotate("mq", "", "")
+    model.seconds_pass(10)
+    model.all_are_cured()
+    model.seconds_pass(180)
     model.teardown()

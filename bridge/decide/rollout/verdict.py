@@ -219,8 +219,10 @@ def _await_credential(failure: Failure, version: SecretVersion) -> None:
     if not failure.reverted:
         return  # the replacement of the credential joins the open rollout
     dead = rollout.bindings[credential.secret]
-    is_superseded = rollout.bindings[version.secret].wanted != version
-    if dead.current != credential or dead.swap or is_superseded:
+    binding = rollout.bindings[version.secret]
+    is_replaced = dead.current != credential or dead.swap
+    # An expiring credential cannot wait: the dead one may be a pipeline's, or paused (I17).
+    if is_replaced or binding.wanted != version or binding.urgent:
         # The record must go first, or the next update's failure would count against it too.
         records.start_over(rollout, version, Reason.SUPERSEDED, message)
 
