@@ -44,9 +44,8 @@ def test_bridge_is_ready_only_while_rotations_succeed(lab: Lab) -> None:
     lab.vault.write(lab.mount, "pw", password="poison")
     reasons = scrapes.wait_for("/readyz", 503, "RollFailed")
     assert "a task exited with code 3" in reasons
-    page = scrapes.get("/")[1]
+    page = scrapes.wait_for("/", 200, f"vault-bridge retry {lab.name('pw')}")
     assert "The secret is not on its current credential." in page
-    assert f"vault-bridge retry {lab.name('pw')}" in page
     assert "a task exited with code 3" in page
     assert f"rotation <code>{lab.name('pw')}@2-" in page
     lab.rotate("pw")
