@@ -22,6 +22,7 @@ def _service_indexes(lab: Lab) -> dict[str, int]:
     return {name: lab.swarm.service(lab.name(name))["Version"]["Index"] for name in SERVICES}
 
 
+@pytest.mark.unguarded("it adopts into a tree")
 def test_hand_rotated_services_are_adopted_without_a_rollout(lab: Lab) -> None:
     """Ten services are adopted, then rotated, and one is rolled back to a hand-made secret.
 
