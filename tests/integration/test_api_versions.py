@@ -58,6 +58,7 @@ def _proxy_as_engine(lab: Lab, least: str, newest: str) -> Proxy:
     return engine
 
 
+@pytest.mark.unguarded("its proxy answers `/version`, by which `check` would know a guard")
 @pytest.mark.parametrize(("least", "newest"), [("1.44", "1.52"), ("1.12", "1.41")])
 def test_everything_works_between_the_floor_and_the_newest(
     lab: Lab, least: str, newest: str
