@@ -5,12 +5,18 @@ from __future__ import annotations
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import is_part, read_parts
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
 from bridge.model.stored.requests import WISH, Do, OperatorRequest
+from bridge.model.versions.labels import ROLL
 from tests.model.ledger import Fate, File, Write
 from tests.model.machine import Machine
 from tests.model.promises import ids
 from tests.support.fakes import Json
+
+
+def _has_baked(labels: dict[str, str], service_id: str) -> bool:
+    record = RollRecord.read(labels.get(ROLL + service_id, ""))
+    return record is not None and record.is_closed
 
 
 class Withdrawals(Machine):
@@ -78,6 +84,8 @@ class Withdrawals(Machine):
                         self._verdicts[key] = Quarantine.read(mark).by
                     elif self._verdicts.get(key) == By.SUSPECT:
                         del self._verdicts[key]  # it has passed its try
+                    elif _has_baked(labels, service_id):
+                        self._verdicts.pop(key, None)  # it could not leave, and has recovered
 
     def _is_requested(self, command: Do, path: str) -> bool:
         label = self.state_labels().get(WISH + path)
