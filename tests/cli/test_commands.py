@@ -110,6 +110,8 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
         "running_version": 1,
         "state": "Synced",
         "reason": "UpToDate",
+        "cause": "UpToDate",
+        "unchecked": None,
         "message": "",
         "versions": [1],
         "unused": [],
