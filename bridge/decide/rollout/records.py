@@ -9,6 +9,7 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
 from bridge.decide.services.workers import usual_run
 from bridge.decide.versions.target import Target
@@ -78,7 +79,7 @@ def _new_record(
         index=service.index,
         at=timestamp(rollout.context.now),
         frame=service.frame,
-        unhealthy=rollout.unhealthy,
+        unhealthy=rollout.unhealthy and not _recovers_from_a_try(rollout, binding, version),
         started=service.update_started,
         baked=version.has_baked(service.id),
         run=run,
@@ -93,6 +94,16 @@ def _new_record(
     present = tuple(ref.recorded() for ref in binding.files.references)
     before = present if inherited is None else inherited
     return replace(record, before=before, repairs=_repairs_drift(binding, version))
+
+
+def _recovers_from_a_try(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:
+    """Return whether tasks are missing only since a deploy cut short a try of this very version.
+
+    The harm that a version has done must not excuse its next failure.
+    """
+    if not (binding.on_alias and rollout.history.is_coming_back()):
+        return False
+    return bool(irregular_exits(rollout.service, version, rollout.context))
 
 
 def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
