@@ -188,7 +188,7 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 
 # BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
 BASE ?= python:3.13-slim
-IMAGE ?= vault-swarm-bridge:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
+IMAGE ?= vault-swarm-bridge:$(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' bridge/__init__.py)
 BUILT := build/image
 TOOLS := $(BUILT)/tools
 image: ## Build the image; its base's digest and its bill of materials go to build/image

@@ -6,7 +6,8 @@ from bridge.former_paths import FormerPaths
 
 sys.meta_path.append(FormerPaths())
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
+"""The one source of the number. The package's metadata and the image's tag are read from here."""
 
 LEAST_ENGINE_API = "1.41"
 """The oldest Engine API version that supports everything the bridge reads and writes."""

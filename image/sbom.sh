@@ -21,11 +21,18 @@ mv "$@" "$listed"/lib/python3*/site-packages
 
 "$tools/bin/cyclonedx-py" environment --pyproject pyproject.toml --mc-type application \
 	--output-reproducible --output-format JSON --output-file "$listed/sbom.json" "$listed"
-"$tools/bin/python" - "$listed/sbom.json" $# <<'PYTHON'
+"$listed/bin/python" -I - "$listed/sbom.json" $# <<'PYTHON'
 import json, sys
-count = len(json.load(open(sys.argv[1])).get("components", ())) + 1  # the bridge is its subject
+from importlib.metadata import version
+from pathlib import Path
+file = Path(sys.argv[1])
+bill = json.loads(file.read_text())
+count = len(bill.get("components", ())) + 1  # the bridge is its subject
 if count != int(sys.argv[2]):
     sys.exit(f"The bill of materials lists {count} of the image's {sys.argv[2]} packages")
+bridge = bill["metadata"]["component"]
+bridge["version"] = version(bridge["name"])  # pyproject.toml does not have the number
+file.write_text(json.dumps(bill, indent=2, sort_keys=True) + "\n")
 PYTHON
 mv "$listed/sbom.json" "$folder/sbom.cdx.json"
 rm -rf "$folder/content" "$tools"

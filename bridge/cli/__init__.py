@@ -12,6 +12,7 @@ import gc
 import io
 import signal
 import sys
+from pathlib import Path
 from typing import NoReturn
 
 import click
@@ -46,10 +47,19 @@ from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 
 
+def _version_message() -> str:
+    """Return the output of ``--version``. Scripts parse its first line, so that holds no more."""
+    lines = ["vault-bridge, version %(version)s"]
+    revision = Path(__file__).parents[1] / "revision.txt"  # written by hatch_build.py
+    if revision.exists():
+        lines.append(f"Revision           {revision.read_text().strip()}")
+    return "\n".join([*lines, SUPPORTED])
+
+
 @click.group(
     cls=CommandsByTask, context_settings={"help_option_names": ["-h", "--help"]}, params=[*COMMON]
 )
-@click.version_option(__version__, message=f"vault-bridge, version %(version)s\n{SUPPORTED}")
+@click.version_option(__version__, message=_version_message())
 def cli() -> None:
     """Rotate Docker Swarm secrets from HashiCorp Vault, with no downtime.
 
