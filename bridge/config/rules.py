@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from bridge.config.schema import overlaps
 from bridge.config.secrets import contradictions_of
@@ -26,12 +26,21 @@ from bridge.model.swarm.service import place_of, short_target
 from bridge.model.versions.names import MAX_NAME, name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
+from bridge.sources.kv.kind import Kv
 from bridge.sources.validation import Mistakes, mapping, of_template
+
+_OWNER_KEYS = ("file", "uid", "gid", "mode")
+_CONTENT_KEYS = ("format", "template", "decode")
+_PER_FILE_KEYS = (*_CONTENT_KEYS, "password_file", "stack_keys", "adopt_names")
 
 
 def contradictions(source: Source) -> list[Problem]:
     """Return the errors between keys."""
-    return [source.problem(key, message) for rule in _RULES for key, message in rule(source.data)]
+    problems = []
+    for rule in _RULES:
+        for key, message in rule(source.data):
+            problems.append(source.problem(key, message))
+    return problems
 
 
 def doubts(source: Source, address: str) -> tuple[str, ...]:
@@ -48,18 +57,9 @@ def doubts(source: Source, address: str) -> tuple[str, ...]:
     return tuple(str(source.problem(key, message)) for key, message in warnings)
 
 
-Found = Iterator[tuple[Key, str]]
-
-_OWNER_KEYS = ("file", "uid", "gid", "mode")
-
-
-def _differing_file_modes(data: dict[str, Any]) -> Found:
-    for key, files in _matches(data, ("secrets", "*", "services", "*")):
-        if not isinstance(files, list):
-            continue
-        fields = [{key: mapping(file).get(key) for key in _OWNER_KEYS} for file in files]
-        last = {str(entry.get("file")): entry for entry in fields}
-        if any(entry != last[str(entry.get("file"))] for entry in fields):
+def _differing_file_modes(data: dict[str, Any]) -> Mistakes:
+    for key, entries in _matches(data, ("secrets", "*", "services", "*")):
+        if isinstance(entries, list) and _has_differing_owners(entries):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
                 " last one: give all the same"
@@ -67,12 +67,22 @@ def _differing_file_modes(data: dict[str, Any]) -> Found:
             yield key, message
 
 
-def _http_exposure(data: dict[str, Any]) -> Found:
+def _has_differing_owners(entries: list[object]) -> bool:
+    """Return whether two entries of a service give one file different owners or modes."""
+    by_file: dict[str, list[object]] = {}
+    for entry in map(mapping, entries):
+        ownership = [entry.get(key) for key in _OWNER_KEYS]
+        if by_file.setdefault(str(entry.get("file")), ownership) != ownership:
+            return True
+    return False
+
+
+def _http_exposure(data: dict[str, Any]) -> Mistakes:
     http = mapping(data.get("http"))
     try:
         host, _ = listen_address(str(http.get("listen", "")))
     except ValueError:
-        return
+        return  # the key is absent, or the schema reports it
     if is_loopback(host):
         return
     if "token_file" not in http:
@@ -86,12 +96,12 @@ def _http_exposure(data: dict[str, Any]) -> Found:
         yield ("http", "listen"), message
 
 
-def _docker_errors(data: dict[str, Any]) -> Found:
+def _docker_errors(data: dict[str, Any]) -> Mistakes:
     docker = mapping(data.get("docker"))
     try:
         host = docker_host(str(docker.get("host", "")))
     except ValueError:
-        return
+        return  # the key is absent, or the schema reports it
     has_tls = "ca_file" in docker or "cert_file" in docker
     if host.startswith("tcp://") and not has_tls and docker.get("plaintext") is not True:
         message = (
@@ -102,21 +112,22 @@ def _docker_errors(data: dict[str, Any]) -> Found:
     yield from _key_pair_errors("docker", docker)
 
 
-def _certificate_errors(data: dict[str, Any]) -> Found:
+def _certificate_errors(data: dict[str, Any]) -> Mistakes:
     for section in ("vault", "http"):
         yield from _key_pair_errors(section, mapping(data.get(section)))
 
 
-def _key_pair_errors(section: str, given: Mapping[str, Any]) -> Found:
+def _key_pair_errors(section: str, settings: Mapping[str, Any]) -> Mistakes:
     for key, partner in (("cert_file", "key_file"), ("key_file", "cert_file")):
-        if key in given and partner not in given:
+        if key in settings and partner not in settings:
             yield (section, key), f"it needs `{partner}` beside it"
 
 
-def _window_errors(data: dict[str, Any]) -> Found:
+def _window_errors(data: dict[str, Any]) -> Mistakes:
     windows = mapping(data.get("rollout")).get("windows")
-    for index, window in enumerate(windows if isinstance(windows, list) else ()):
-        allow, zone = mapping(window).get("allow"), mapping(window).get("tz", "UTC")
+    for index, window in enumerate(_as_list(windows)):
+        allow = mapping(window).get("allow")
+        zone = mapping(window).get("tz", "UTC")
         if isinstance(allow, str) and isinstance(zone, str):
             try:
                 Window.read(allow, zone)
@@ -124,7 +135,7 @@ def _window_errors(data: dict[str, Any]) -> Found:
                 yield ("rollout", "windows", index), str(error)
 
 
-def _name_clashes(data: dict[str, Any]) -> Found:
+def _name_clashes(data: dict[str, Any]) -> Mistakes:
     spellings: dict[str, str] = {}
     for name in mapping(data.get("secrets")):
         first = spellings.setdefault(name.lower(), name)
@@ -138,7 +149,7 @@ def _configured_kinds(secret: object) -> list[AnyKind]:
     return [kind for kind in kinds.KINDS if mapping(secret).get(kind.key) is not None]
 
 
-def _source_count_errors(data: dict[str, Any]) -> Found:
+def _source_count_errors(data: dict[str, Any]) -> Mistakes:
     keys = [f"`{kind.key}`" for kind in kinds.KINDS]
     # The message starts as in earlier releases, since scripts may match it.
     needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
@@ -149,31 +160,37 @@ def _source_count_errors(data: dict[str, Any]) -> Found:
             yield ("secrets", name), f"{needed}; {detail}"
 
 
-def _kind_errors(data: dict[str, Any]) -> Found:
+def _kind_errors(data: dict[str, Any]) -> Mistakes:
     """Yield the errors that each kind finds within and between its secrets.
 
     A secret that names several kinds is checked by the first, since their errors would contradict.
     """
     by_kind: dict[str, dict[str, dict[str, Any]]] = {kind.key: {} for kind in kinds.KINDS}
     for name, secret in mapping(data.get("secrets")).items():
-        for kind in _configured_kinds(secret)[:1]:
-            by_kind[kind.key][name] = secret
-            yield from kind.mistakes(name, for_its_kind(secret), data)
+        configured = _configured_kinds(secret)
+        if not configured:
+            continue  # reported by ``_source_count_errors``
+        kind = configured[0]
+        by_kind[kind.key][name] = secret
+        yield from kind.mistakes(name, for_its_kind(secret), data)
     for kind in kinds.KINDS:
         yield from kind.conflicts(by_kind[kind.key])
 
 
-def _tree_errors(data: dict[str, Any]) -> Found:
+def _tree_errors(data: dict[str, Any]) -> Mistakes:
     """Yield the errors of each tree, by checking it as if it were one KV secret."""
-    trees = data.get("trees")
-    for number, tree in enumerate(trees if isinstance(trees, list) else ()):
-        kv = {"field": field} if (field := mapping(tree).get("field")) else {}
+    for index, tree in enumerate(_as_list(data.get("trees"))):
+        field = mapping(tree).get("field")
+        kv = {"field": field} if field else {}
         secret = {**mapping(tree), "kv": kv}
-        for (_, _, *key), message in kinds.KINDS[0].mistakes("", secret, data):
-            yield ("trees", number, *key[key[0] == "kv" :]), message
+        for key, message in Kv().mistakes("", secret, data):
+            subkey = key[2:]  # without ``secrets`` and the name
+            if subkey[0] == "kv":
+                subkey = subkey[1:]  # a tree has ``field`` at its top level
+            yield ("trees", index, *subkey), message
 
 
-def _lease_errors(data: dict[str, Any]) -> Found:
+def _lease_errors(data: dict[str, Any]) -> Mistakes:
     leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
     supported_by = {"lease": leased, "precheck": "`database` and `static`"}
     for name, secret in mapping(data.get("secrets")).items():
@@ -186,16 +203,20 @@ def _lease_errors(data: dict[str, Any]) -> Found:
                 yield ("secrets", name, key), message
 
 
-def _max_age_errors(data: dict[str, Any]) -> Found:
+def _max_age_errors(data: dict[str, Any]) -> Mistakes:
     """Compare ``max_age`` with ``rotate_every``, which says when a credential is replaced."""
-    default = data.get("max_age")
     for name, secret in mapping(data.get("secrets")).items():
-        own = mapping(secret).get("max_age")
-        every = _seconds_or_none(mapping(mapping(secret).get("lease")).get("rotate_every"))
-        allowed = _seconds_or_none(default if own is None else own)
-        if every is not None and allowed is not None and allowed < every:
+        setting = mapping(secret).get("max_age")
+        if setting is None:
+            setting = data.get("max_age")
+        max_age = _seconds_or_none(setting)
+        lease = mapping(mapping(secret).get("lease"))
+        rotate_every = _seconds_or_none(lease.get("rotate_every"))
+        if max_age is None or rotate_every is None:
+            continue
+        if max_age < rotate_every:
             message = (
-                f"longer than `max_age: {duration_text(allowed)}`, so each generation would be"
+                f"longer than `max_age: {duration_text(max_age)}`, so each generation would be"
                 " overdue before it is replaced: shorten this, or give the secret a longer"
                 " `max_age`"
             )
@@ -209,25 +230,33 @@ def _seconds_or_none(value: object) -> float | None:
         return None
 
 
+class _File(NamedTuple):
+    """A file of a service. Files sort by their order in the configuration."""
+
+    order: int
+    secret: str
+    target: str
+
+
 class _Files:
     """The files of one service, indexed by path and by each parent folder."""
 
     def __init__(self) -> None:
-        self._by_path: dict[str, tuple[int, str, str]] = {}
-        self._by_folder: dict[str, tuple[int, str, str]] = {}
+        self._by_path: dict[str, _File] = {}
+        self._by_folder: dict[str, _File] = {}
         self._count = 0
 
-    def in_the_way(self, target: str) -> tuple[str, str] | None:
-        """Return secret and target of the first file that clashes with a target; None if none."""
+    def first_clash(self, target: str) -> _File | None:
+        """Return the first file that is at a target's path, below it, or at a parent folder."""
         path = place_of(target)
-        folders = (self._by_path.get(folder) for folder in _parent_folders(path))
-        clashes = (self._by_path.get(path), self._by_folder.get(path), *folders)
-        first = min(filter(None, clashes), default=None)
-        return first and first[1:]
+        clashes = [self._by_path.get(path), self._by_folder.get(path)]
+        clashes += [self._by_path.get(folder) for folder in _parent_folders(path)]
+        return min(filter(None, clashes), default=None)
 
     def add(self, secret: str, target: str) -> None:
-        path, file = place_of(target), (self._count, secret, target)
+        file = _File(self._count, secret, target)
         self._count += 1
+        path = place_of(target)
         self._by_path.setdefault(path, file)
         for folder in _parent_folders(path):
             self._by_folder.setdefault(folder, file)
@@ -238,62 +267,88 @@ def _parent_folders(path: str) -> Iterator[str]:
         yield path
 
 
-def _target_clashes(data: dict[str, Any]) -> Found:
-    taken: dict[str, _Files] = {}
+def _target_clashes(data: dict[str, Any]) -> Mistakes:
+    by_service: dict[str, _Files] = {}
     for name, secret in mapping(data.get("secrets")).items():
-        for service, files in mapping(mapping(secret).get("services")).items():
-            for index, target in _service_targets(name, secret, files):
-                subkey = (index, "target") if isinstance(files, list) else ("target",)
-                others = taken.setdefault(service, _Files())
-                if other := others.in_the_way(target):
-                    message = _clash_message(service, target, *other, name)
-                    yield ("secrets", name, "services", service, *subkey), message
-                others.add(name, target)
+        for service, entries in mapping(mapping(secret).get("services")).items():
+            files = by_service.setdefault(service, _Files())
+            for subkey, target in _service_targets(name, secret, entries):
+                if other := files.first_clash(target):
+                    key = ("secrets", name, "services", service, *subkey, "target")
+                    yield key, _clash_message(name, service, target, other)
+                files.add(name, target)
 
 
-def _service_targets(name: str, secret: object, files: object) -> Iterator[tuple[int, str]]:
-    """Yield the targets of one service's entries, each with its entry's place in the list."""
-    for index, entry in enumerate(map(mapping, files if isinstance(files, list) else [files])):
-        named = [entry["file"]] if "file" in entry else files_in(secret) or [""]
-        targets = {entry["target"]} if isinstance(entry.get("target"), str) else set()
-        if "target" not in entry:
-            targets = {name_of_file(name, str(file)) for file in named}
-        yield from ((index, target) for target in sorted(targets))
+def _service_targets(name: str, secret: object, entries: object) -> Iterator[tuple[Key, str]]:
+    """Yield the targets of a service's entry or list of entries, each with its entry's subkey."""
+    if not isinstance(entries, list):
+        for target in _entry_targets(name, secret, mapping(entries)):
+            yield (), target
+        return
+    for index, entry in enumerate(entries):
+        for target in _entry_targets(name, secret, mapping(entry)):
+            yield (index,), target
 
 
-def _clash_message(service: str, target: str, other: str, other_target: str, name: str) -> str:
-    if short_target(target) != short_target(other_target):
+def _entry_targets(name: str, secret: object, entry: Mapping[str, Any]) -> list[str]:
+    if isinstance(entry.get("target"), str):
+        return [entry["target"]]
+    if "target" in entry:
+        return []  # malformed: the schema reports it
+    if "file" in entry:
+        return [name_of_file(name, str(entry["file"]))]
+    return sorted(set(_stems(name, secret)))
+
+
+def _stems(name: str, secret: object) -> list[str]:
+    """Return the names of a secret's Docker secrets without ``_vN``: one for each file."""
+    files = files_in(secret) or [""]
+    return [name_of_file(name, str(file)) for file in files]
+
+
+def _clash_message(name: str, service: str, target: str, other: _File) -> str:
+    if short_target(target) != short_target(other.target):
         problem = "a file cannot be a folder too"
-        return f"`{other}` has the target {other_target} in {service}, and {problem}"
-    if other == name:
+        return f"`{other.secret}` has the target {other.target} in {service}, and {problem}"
+    if other.secret == name:
         return "this target is given twice: change one; without `target` it is the secret's name"
-    return f"`{other}` has this target in {service} too; give one of them another `target`"
+    return f"`{other.secret}` has this target in {service} too; give one of them another `target`"
 
 
-def _trigger_errors(data: dict[str, Any]) -> Found:
-    def mount_and_path(section: object) -> list[str]:
-        return [str(mapping(section).get(key, "")).strip("/") for key in ("mount", "path")]
-
-    trigger = mount_and_path(mapping(data.get("poll")).get("trigger"))
+def _trigger_errors(data: dict[str, Any]) -> Mistakes:
+    trigger = _mount_and_path(mapping(data.get("poll")).get("trigger"))
     if not all(trigger):
         return
-    for pattern in (("kv",), ("lease", "rotate_on")):
-        for key, section in _matches(data, ("secrets", "*", *pattern)):
-            if mount_and_path(section) == trigger:
+    for pattern in (("secrets", "*", "kv"), ("secrets", "*", "lease", "rotate_on")):
+        for key, section in _matches(data, pattern):
+            if _mount_and_path(section) == trigger:
                 message = f"each write here would rotate `{key[1]}`: choose an unused path"
                 yield ("poll", "trigger"), message
 
 
+def _mount_and_path(section: object) -> tuple[str, str]:
+    mount = str(mapping(section).get("mount", ""))
+    path = str(mapping(section).get("path", ""))
+    return mount.strip("/"), path.strip("/")
+
+
 def _matches(data: object, pattern: tuple[str, ...], prefix: Key = ()) -> Iterator[tuple[Key, Any]]:
+    """Yield the keys that match a pattern, with their values. ``*`` matches any one name."""
     if not pattern:
         yield prefix, data
         return
+    first, rest = pattern[0], pattern[1:]
     section = mapping(data)
-    for key in section if pattern[0] == "*" else [pattern[0]] if pattern[0] in section else []:
-        yield from _matches(section[key], pattern[1:], (*prefix, key))
+    if first == "*":
+        for name, value in section.items():
+            yield from _matches(value, rest, (*prefix, name))
+    elif first in section:
+        yield from _matches(section[first], rest, (*prefix, first))
 
 
-_PER_FILE = ("format", "template", "decode")
+def _as_list(value: object) -> list[Any]:
+    """Return a value if it is a list, and otherwise an empty one."""
+    return value if isinstance(value, list) else []
 
 
 def files_in(secret: object) -> Mapping[str, Any]:
@@ -305,50 +360,61 @@ def for_its_kind(secret: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a secret as its kind should check it: one with ``files`` takes all fields."""
     if not files_in(secret):
         return secret
-    plain = {key: value for key, value in secret.items() if key not in _PER_FILE}
-    kv = {key: value for key, value in mapping(secret.get("kv")).items() if key != "field"}
-    return plain | {"format": "json"} | ({"kv": kv} if kv else {})
+    checked = {key: value for key, value in secret.items() if key not in _CONTENT_KEYS}
+    checked["format"] = "json"
+    kv = dict(mapping(secret.get("kv")))
+    kv.pop("field", None)
+    if kv:
+        checked["kv"] = kv
+    return checked
 
 
 def mistakes_in_files(data: Mapping[str, Any]) -> Mistakes:
     """Yield the errors in the ``files`` of all secrets."""
     secrets = mapping(data.get("secrets"))
-    taken = {name.lower(): f"the secret `{name}`" for name in secrets}
+    owners = {name.lower(): f"the secret `{name}`" for name in secrets}
     for name, secret in secrets.items():
         if files_in(secret):
             yield from _misplaced_file_keys(name, secret)
         for file, section in files_in(secret).items():
-            file_key, stem = ("secrets", name, "files", file), name_of_file(name, str(file))
-            yield from (
-                ((*file_key, *key), text) for key, text in _file_content_errors(mapping(section))
-            )
+            key = ("secrets", name, "files", file)
+            for subkey, message in _file_content_errors(mapping(section)):
+                yield (*key, *subkey), message
+
+            stem = name_of_file(name, str(file))
             if len(stem) > MAX_NAME:
-                yield (
-                    file_key,
-                    f"`{stem}` has more than {MAX_NAME} characters: shorten one of the names",
+                yield key, f"`{stem}` has more than {MAX_NAME} characters: shorten one of the names"
+            if other := owners.get(stem.lower()):
+                message = (
+                    f"its Docker secrets are called {stem}_vN, as those of {other}: rename one"
                 )
-            if other := taken.get(stem.lower()):
-                yield (
-                    file_key,
-                    f"its Docker secrets are called {stem}_vN, as those of {other}: rename one",
-                )
-            taken[stem.lower()] = f"the file `{file}` of `{name}`"
+                yield key, message
+            owners[stem.lower()] = f"the file `{file}` of `{name}`"
 
 
 def _misplaced_file_keys(name: str, secret: Mapping[str, Any]) -> Mistakes:
-    per_file = (*_PER_FILE, "password_file", "stack_keys", "adopt_names")
-    keys: list[tuple[str, ...]] = [(key,) for key in per_file if key in secret]
-    keys += [("kv", "field")] if "field" in mapping(secret.get("kv")) else []
-    for key in keys:
-        yield ("secrets", name, *key), "each of the `files` has its own: move this there"
+    message = "each of the `files` has its own: move this there"
+    for key in _PER_FILE_KEYS:
+        if key in secret:
+            yield ("secrets", name, key), message
+    if "field" in mapping(secret.get("kv")):
+        yield ("secrets", name, "kv", "field"), message
+
+
+def _file_sections(name: str, secret: object) -> Iterator[tuple[Key, str, Mapping[str, Any]]]:
+    """Yield the key, stem and section of each file. A secret without ``files`` is one file."""
+    files = files_in(secret)
+    if not files:
+        yield ("secrets", name), name_of_file(str(name), ""), mapping(secret)
+    for file, section in files.items():
+        yield ("secrets", name, "files", file), name_of_file(str(name), str(file)), mapping(section)
 
 
 def _keystore_errors(data: Mapping[str, Any]) -> Mistakes:
     for name, secret in mapping(data.get("secrets")).items():
-        files = {("files", file): section for file, section in files_in(secret).items()}
-        for subkey, section in files.items() or [((), secret)]:
-            for key, message in _file_keystore_errors(mapping(section), mapping(secret)):
-                yield ("secrets", name, *subkey, key), message
+        for key, _, section in _file_sections(name, secret):
+            for subkey, message in _file_keystore_errors(section, mapping(secret)):
+                yield (*key, subkey), message
 
 
 def _file_keystore_errors(
@@ -372,59 +438,71 @@ def _former_name_clashes(data: Mapping[str, Any]) -> Mistakes:
     """Yield an error for each ``adopt_names`` entry with two owners: a stack's key needs one."""
     owners: dict[str, str] = {}
     for name, secret in mapping(data.get("secrets")).items():
-        own = [name_of_file(name, str(file)) for file in files_in(secret) or [""]]
-        owners |= {stem: stem for stem in own}
+        owners |= {stem: stem for stem in _stems(name, secret)}
         owners |= dict.fromkeys(_adopt_names(secret), name)
     for key, file in _matches(data, ("secrets", "*", "files", "*")):
-        stem = name_of_file(str(key[1]), str(key[3]))
+        _, secret_name, _, file_name = key
+        stem = name_of_file(str(secret_name), str(file_name))
         for former in _adopt_names(file):
-            if owners.setdefault(former, stem) != stem:
-                message = f"`{former}` stands for `{owners[former]}` already: keep it in one place"
+            owner = owners.setdefault(former, stem)
+            if owner != stem:
+                message = f"`{former}` stands for `{owner}` already: keep it in one place"
                 yield (*key, "adopt_names"), message
 
 
 def _alias_errors(data: Mapping[str, Any]) -> Mistakes:
     """Yield an error for each alias name that does not identify one file of one secret."""
     owners: dict[str, str] = {}
-    sections: list[tuple[Key, str, object]] = []
+    aliases: list[tuple[Key, str, str]] = []
     for name, secret in mapping(data.get("secrets")).items():
-        secret_key, files = ("secrets", name), files_in(secret)
-        if files and isinstance(mapping(secret).get("alias"), str):
-            yield (*secret_key, "alias"), "each of the `files` has its own name: move this there"
-        for file, section in (files or {"": secret}).items():
-            stem = name_of_file(str(name), str(file))
+        if files_in(secret) and isinstance(mapping(secret).get("alias"), str):
+            message = "each of the `files` has its own name: move this there"
+            yield ("secrets", name, "alias"), message
+        for key, stem, section in _file_sections(name, secret):
             owners[stem.lower()] = stem
-            sections.append(((*secret_key, "files", file) if files else secret_key, stem, section))
-    for key, stem, section in sections:
-        alias = mapping(section).get("alias")
-        if isinstance(alias, str) and owners.setdefault(alias.lower(), stem) != stem:
-            yield (*key, "alias"), f"`{alias}` stands for `{owners[alias.lower()]}`: choose another"
+            if isinstance(section.get("alias"), str):
+                aliases.append((key, stem, section["alias"]))
+
+    # Only now are all stems known, and an alias may clash with that of a later secret.
+    for key, stem, alias in aliases:
+        owner = owners.setdefault(alias.lower(), stem)
+        if owner != stem:
+            yield (*key, "alias"), f"`{alias}` stands for `{owner}`: choose another"
 
 
 def _adopt_names(section: object) -> list[str]:
-    names = mapping(section).get("adopt_names")
-    return [str(name) for name in names] if isinstance(names, list) else []
+    return [str(name) for name in _as_list(mapping(section).get("adopt_names"))]
 
 
-def _file_content_errors(file: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
-    takes_all = file.get("format", "raw") != "raw"
-    if ("field" in file) + ("template" in file) + takes_all != 1:
+def _file_content_errors(file: Mapping[str, Any]) -> Mistakes:
+    """Yield the errors in the content keys of one file, with keys relative to that file."""
+    takes_all_fields = file.get("format", "raw") != "raw"
+    choices = ["field" in file, "template" in file, takes_all_fields]
+    if choices.count(True) != 1:
         yield (), "exactly one of `field`, `template` and `format: json` or `dotenv` is needed"
     elif "template" in file:
-        yield from ((key[2:], message) for key, message in of_template("", file))
-    elif takes_all and "decode" in file:
+        for key, message in of_template("", file):
+            yield key[2:], message  # without ``secrets`` and the name
+    elif takes_all_fields and "decode" in file:
         yield ("decode",), "it is for one `field`: leave this out"
 
 
 def lacking_field(kind: AnyKind, section: Model, content: Content) -> str:
     """Return an error if a file uses a field that this kind's credentials lack; else empty.
 
-    This holds only the one secret, like a field that is missing from a KV version.
+    The error holds up only this secret, like a field that is missing from a KV version.
     """
-    for name, file in content.files if kind.noun.leased else ():
-        template = f"{{{{ fields[{json.dumps(file.field)}] }}}}" if file.field else file.template
+    if not kind.noun.leased:
+        return ""  # the fields of a KV version are not known before it is read
+    for name, file in content.files:
+        template = file.template
+        if file.field:
+            # A kind checks fields only in templates, so write the field as one.
+            template = "{{ fields[" + json.dumps(file.field) + "] }}"
+        if not template:
+            continue
         secret = {kind.key: section.model_dump(), "template": template}
-        for key, message in kind.mistakes("", secret, {}) if template else ():
+        for key, message in kind.mistakes("", secret, {}):
             if key[-1] == "template":
                 return f"file {name}: {message}"
     return ""

@@ -1,16 +1,17 @@
 """Find the version that one secret should have.
 
-The target is the newest identity that is not quarantined. Vault says which one is current; the
-swarm says which ones are mirrored. If Vault does not answer, or its answer is unusable, the newest
-mirrored version stays the target: something missing in Vault causes no rollout (I9). If that
-version was deleted there, it is withheld from services that do not have it (I15).
+The target is the newest version that is not quarantined. Vault says which version is current, and
+the swarm says which are mirrored.
+
+If Vault does not answer, or its answer is unusable, the newest mirrored version stays the target:
+something missing in Vault causes no rollout (I9). If that version was deleted in Vault, it is
+withheld from services that do not have it (I15).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import dropwhile, takewhile
 
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
 from bridge.model.configuration.desired import DesiredSecret
@@ -40,24 +41,24 @@ class Target:
     """The version that one secret should have, and the state of all its versions.
 
     Attributes:
-        mirrors: Its mirrored versions from the configured source, newest first.
-        others: Its other mirrored versions: the configured source changed, or a restore of Vault
+        mirrors: The mirrored versions from the configured source, newest first.
+        others: The other mirrored versions: the configured source changed, or a restore of Vault
             lost them.
         vault_version: Vault's current version number, or that of the newest generation; None if
             Vault gave no answer.
         current: Vault's current version; None if there is no readable one.
         destroyed: Ids of the versions that are destroyed in Vault, or whose credential has ended.
         deletions: The versions that were deleted or destroyed in Vault, by id.
-        outlived: The versions that a restore of Vault lost, and that are not marked so yet.
+        outlived: The versions that a restore of Vault lost, and that have no label for it yet.
         failing: A generation to quarantine now, so that its static role becomes free.
         ended: Ids of the generations that no further service may get.
         unproven: The holds of generations that no service may get yet, by id.
-        urgent: Why services must leave a generation now, by its id.
+        urgent: The reasons why services must leave generations now, by id.
         create: The action that creates the next version; None if none is due.
-        hold: Why Vault's current version is not the target.
-        unread: Whether an unreadable Docker secret may be one of its versions, so that no service
-            is updated.
-        not_remade: Why Vault's current version is not recreated, although an operator requested it.
+        hold: The reason why Vault's current version is not the target.
+        unread: Whether an unreadable Docker secret may be a version of this secret. No service is
+            updated then.
+        not_remade: The reason why an operator's ``resync`` does not recreate the current version.
     """
 
     secret: DesiredSecret
@@ -79,7 +80,7 @@ class Target:
 
     @property
     def own(self) -> tuple[SecretVersion, ...]:
-        """All its mirrored versions, with ``others`` last."""
+        """All mirrored versions of the secret, with ``others`` last."""
         return (*self.mirrors, *self.others)
 
     @property
@@ -93,19 +94,31 @@ class Target:
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
         """The versions that an operator's latest rollback quarantined for all, newest first."""
-        return tuple(takewhile(lambda version: version.rolled_back, self._from_rollback()))
+        versions = []
+        for version in self.mirrors:
+            if version.rolled_back:
+                versions.append(version)
+            elif versions:
+                break  # the rollback's target; anything older belongs to an earlier rollback
+        return tuple(versions)
 
     @property
     def chosen(self) -> SecretVersion | None:
         """The version that an operator's latest rollback led to; None if there is none."""
-        return next(dropwhile(lambda version: version.rolled_back, self._from_rollback()), None)
+        below_rollback = False
+        for version in self.mirrors:
+            if version.rolled_back:
+                below_rollback = True
+            elif below_rollback:
+                return version
+        return None
 
     def deletion_of(self, version: SecretVersion) -> Deletion:
         """Return a version's deletion in Vault, unless an operator chose it despite that."""
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
     def facts_of(self, version: SecretVersion) -> Facts:
-        """Return what this cycle knows about a version, for ``withheld``."""
+        """Return this cycle's facts about a version, for ``withheld``."""
         deletion = self.deletions.get(version.id, Deletion.NONE)
         return Facts(deletion=deletion, ended=version.id in self.ended)
 
@@ -114,28 +127,30 @@ class Target:
         cause = withheld(version, Purpose.ROLLOUT, self.facts_of(version))
         return f"{version.docker_name} {cause.value}" if cause else None
 
-    def _from_rollback(self) -> Iterator[SecretVersion]:
-        return dropwhile(lambda version: not version.rolled_back, self.mirrors)
-
     def for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest version that a service may be updated to; None if there is none."""
+        # A service that failed on the target of an operator's rollback may have its former version
+        # again, although that is quarantined.
+        former = None
         chosen = self.chosen
-        failed_on_chosen = chosen is not None and chosen.is_quarantined_for(service_id, *FAILURES)
-        pre_rollback = self.before_rollback(service_id) if failed_on_chosen else None
-        failed, fallback = False, None
+        if chosen is not None and chosen.is_quarantined_for(service_id, *FAILURES):
+            former = self.before_rollback(service_id)
+
+        failed_on_newer = False
+        fallback = None
         for version in self.mirrors:
-            # The service failed on the operator's rollback target, so it may have its former
-            # version again.
-            if version == pre_rollback:
+            if version == former:
                 return version
-            failed = failed or version.is_quarantined_for(service_id, *FAILURES)
+            if version.is_quarantined_for(service_id, *FAILURES):
+                failed_on_newer = True
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
-            if not failed or version.is_sound_for(service_id):
+            if not failed_on_newer or version.is_sound_for(service_id):
                 return version
-            fallback = fallback or version
+            if fallback is None:
+                fallback = version
         return fallback
 
     def before_rollback(self, service_id: str) -> SecretVersion | None:
@@ -148,9 +163,12 @@ class Target:
 
     def suspect_for(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that a service has yet to try alone."""
-        newest = self.mirrors[0] if self.mirrors else None
-        due = newest and newest.id not in self.ended and newest.has_a_try_left(service_id)
-        return newest if due else None
+        if not self.mirrors:
+            return None
+        newest = self.mirrors[0]
+        if newest.id in self.ended or not newest.has_a_try_left(service_id):
+            return None
+        return newest
 
 
 def find_target(
@@ -164,40 +182,50 @@ def find_target(
             versions.append(version)
         else:
             others.append(version)
-    document = world.vault.unusable.get(secret.name) or world.vault.at(secret.source)
-    number: int | None = None
-    current: Identity | tuple[Reason, str] | None = None
-    if isinstance(document, Unreadable):
-        number = version_of(document)
-    else:
-        number, current = secret.source.current(document, now)
-    deletions = _deletions((*versions, *others), world.vault, now)
-    deletions = _missed_before_outage(secret, versions, world.vault, memory, now) | deletions
+
+    deletions = _missed_before_outage(secret, versions, world.vault, memory, now)
+    for version in (*versions, *others):
+        if deletion := _deletion(version, world.vault, now):
+            deletions[version.id] = deletion
+    destroyed = frozenset(
+        version.id for version in versions if deletions.get(version.id) == Deletion.DESTROYED
+    )
+
+    number, current, hold = _current_in_vault(secret, world.vault, now)
     target = Target(
         secret=secret,
         mirrors=tuple(versions),
         others=tuple(others),
         vault_version=number,
-        current=current if isinstance(current, Identity) else None,
-        destroyed=frozenset(v.id for v in versions if deletions.get(v.id) == Deletion.DESTROYED),
+        current=current,
+        destroyed=destroyed,
         deletions=deletions,
+        hold=hold,
     )
-    if isinstance(document, Unreadable):
-        retry_at = world.vault.again if document.away else None
-        message = f"{document.message}; next look at {timestamp(retry_at)}" if retry_at else ""
-        waits = document.reason == Reason.LOOKING_AGAIN
-        return _with_hold(target, document.reason, message or document.message, waits=waits)
     if current is None:
-        return target
-    if not isinstance(current, Identity):
-        return _with_hold(target, *current)
+        return target  # the newest mirrored version stays the target (I9)
     return _with_current(target, current, instance, world.swarm, memory)
 
 
-def _deletions(
-    versions: Iterable[SecretVersion], vault: VaultView, now: float
-) -> dict[str, Deletion]:
-    return {v.id: deletion for v in versions if (deletion := _deletion(v, vault, now))}
+def _current_in_vault(
+    secret: DesiredSecret, vault: VaultView, now: float
+) -> tuple[int | None, Identity | None, Hold | None]:
+    """Return Vault's current version number, and that version or the hold that stands for it."""
+    document = vault.unusable.get(secret.name) or vault.at(secret.source)
+    if isinstance(document, Unreadable):
+        return version_of(document), None, _unreadable_hold(secret, document, vault)
+    number, current = secret.source.current(document, now)
+    if current is None or isinstance(current, Identity):
+        return number, current, None
+    reason, message = current  # Vault answered, but its current version cannot be used
+    return number, None, _hold(secret, reason, message)
+
+
+def _unreadable_hold(secret: DesiredSecret, document: Unreadable, vault: VaultView) -> Hold:
+    message = document.message
+    if document.away and vault.again:
+        message += f"; next look at {timestamp(vault.again)}"
+    return _hold(secret, document.reason, message, waits=document.reason == Reason.LOOKING_AGAIN)
 
 
 def _missed_before_outage(
@@ -207,25 +235,30 @@ def _missed_before_outage(
     memory: Memory,
     now: float,
 ) -> dict[str, Deletion]:
-    """Return the deletions by the last answer before an outage, if that missed the path.
+    """Return the deletions that follow if Vault's last answer before an outage missed the path.
 
-    No label has them if the outage came before the second read, or while many paths were missing.
+    They are in no label yet if the outage came before the confirmation, or while many paths were
+    missing.
     """
-    miss = memory.second_looks.get(secret.name)
+    confirmation = memory.second_looks.get(secret.name)
     document = vault.at(secret.source)
-    if miss is None or not (isinstance(document, Unreadable) and document.away):
+    in_outage = isinstance(document, Unreadable) and document.away
+    if confirmation is None or not in_outage:
         return {}
-    last_answer = Unreadable(miss.reason, "")
-    deletions = {v.id: secret.source.deletion_of(last_answer, v.identity, now) for v in versions}
-    return {version_id: deletion for version_id, deletion in deletions.items() if deletion}
+    last_answer = Unreadable(confirmation.reason, "")
+    deletions = {}
+    for version in versions:
+        if deletion := secret.source.deletion_of(last_answer, version.identity, now):
+            deletions[version.id] = deletion
+    return deletions
 
 
 def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
     """Return a version's deletion by Vault's answer, or else by its stored label."""
     if version.deletion == Deletion.DESTROYED:
-        return version.deletion  # a restore of Vault does not undo the decision that nobody has it
+        return version.deletion  # final, even if a restore of Vault brings the version back
     if vault.inferred:
-        return version.deletion
+        return version.deletion  # Vault was not queried
     source = version.identity.source
     answer = source.deletion_of(vault.at(source), version.identity, now)
     return version.deletion if answer is None else answer
@@ -237,72 +270,80 @@ def _with_current(
     """Return the target that leads to Vault's current version, or the hold that prevents it."""
     secret = target.secret
     order = current.order
-    later = tuple(version for version in target.mirrors if order < version.identity.order)
+    higher = tuple(version for version in target.mirrors if order < version.identity.order)
     copies = tuple(version for version in target.mirrors if version.identity == current)
-    # Vault's version is older than a mirrored one: a standby lags, or a snapshot was restored. Only
-    # the next write to Vault shows which.
-    if later and not _came_after(current, copies, later):
-        return _with_hold(
-            target,
-            Reason.VERSION_WENT_BACK,
+
+    if higher and not _came_after(current, copies, higher):
+        # A standby lags, or a snapshot was restored. Only the next write to Vault shows which.
+        message = (
             f"Vault's current version of {secret.source} is {current.version}, older than"
-            f" {target.mirrors[0].docker_name}; a snapshot restored, or a standby that lags",
+            f" {target.mirrors[0].docker_name}; a snapshot restored, or a standby that lags"
         )
-    # The version is already mirrored, and is not to be recreated.
-    if copies and (later or not _is_to_be_remade(secret, copies, swarm)):
-        return replace(target, outlived=later) if later else target
-    # One of the hand-made Docker secrets may be this version.
+        return replace(target, hold=_hold(secret, Reason.VERSION_WENT_BACK, message))
+    if copies and higher:
+        return replace(target, outlived=higher)  # Vault was restored, and written to since
+    if copies and not _is_to_be_remade(secret, copies, swarm):
+        return target  # the usual case: the current version is mirrored
     if not copies and swarm.wish_to(Do.ADOPT, secret.name):
+        # One of the hand-made Docker secrets may be this version.
         message = "hand-made Docker secrets are adopted first"
-        return _with_hold(target, Reason.LOOKING_AGAIN, message, waits=True)
+        return replace(target, hold=_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
+
     creation = _creation(target, current, copies, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
         return replace(target, create=creation)
-    return replace(target, not_remade=creation) if copies else replace(target, hold=creation)
+    if copies:
+        return replace(target, not_remade=creation)  # the existing copy stays the target
+    return replace(target, hold=creation)
 
 
 def _came_after(
-    current: Identity, copies: tuple[SecretVersion, ...], later: tuple[SecretVersion, ...]
+    current: Identity, copies: tuple[SecretVersion, ...], higher: tuple[SecretVersion, ...]
 ) -> bool:
     """Return whether Vault's current version was written after mirrored ones of higher numbers.
 
     If so, Vault was restored from a snapshot and written to since. If not, a standby that lags
     still shows a version that was written, and mirrored, before them.
     """
-    written = all(instant(v.identity.created) < instant(current.created) for v in later)
-    return written and all(v.created < copy.created for v in later for copy in copies)
+    for version in higher:
+        if instant(current.created) <= instant(version.identity.created):
+            return False
+        # The clocks of Vault's nodes may differ, so the order of mirroring must agree.
+        if any(copy.created <= version.created for copy in copies):
+            return False
+    return True
 
 
 def missing_service(name: str, secret: DesiredSecret, swarm: SwarmView, instance: str) -> str:
-    """Return the message that a service does not exist, with a suggestion for a typo.
+    """Return the message that a service does not exist, with a suggestion for a typo."""
+    message = f"there is no service {name} in the swarm"
+    for version in swarm.mirrors_of(instance, secret.name):
+        if version.about - swarm.service_by_id.keys():
+            return message  # a service of this secret was removed, so the name is hardly a typo
 
-    It suggests no service that the secret lists, and none at all if one of its services was
-    removed.
-    """
     listed = {mapping.service for mapping in secret.services}
-    versions = swarm.mirrors_of(instance, secret.name)
-    had_removed_service = any(version.about - swarm.service_by_id.keys() for version in versions)
-    close = (
-        ""
-        if had_removed_service
-        else nearest(name, [n for n in swarm.service_by_name if n not in listed])
-    )
-    hint = f": did you mean {close}?" if close else ""
-    return f"there is no service {name} in the swarm{hint}"
+    unlisted = [service for service in swarm.service_by_name if service not in listed]
+    if suggestion := nearest(name, unlisted):
+        return f"{message}: did you mean {suggestion}?"
+    return message
 
 
 def _is_to_be_remade(
     secret: DesiredSecret, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether a ``resync`` is pending, and no copy has the configured content yet.
-
-    A copy that has this content and failed is not created again.
-    """
+    """Return whether a ``resync`` is pending, and no copy has the configured content yet."""
     request = swarm.wish_to(Do.RESYNC, secret.name)
     if request is None or request.shape != secret.content.shape:
         return False
-    usable = next((version for version in copies if not version.withdrawn), None)
-    return not any(v.shape == request.shape and (v == usable or v.quarantined) for v in copies)
+    usable = next((copy for copy in copies if not copy.withdrawn), None)
+    for copy in copies:
+        if copy.shape != request.shape:
+            continue
+        if copy == usable:
+            return False  # the request is fulfilled
+        if copy.quarantined:
+            return False  # this content has failed, and is not created again
+    return True
 
 
 def _creation(
@@ -323,39 +364,75 @@ def _creation(
     if verdict:
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _hold(secret, verdict.reason, message)
+
     remade = copies[0].remade + 1 if copies else 0
-    labels = {**labels_of(instance, secret.name, current), SHAPE: secret.content.shape}
-    reason, why = Reason.NEW_VERSION, f"version {current.version} of {secret.source} is new"
-    former: SecretVersion | None = None
-    if copies:
-        labels |= {REMADE: str(remade), **asked_for(swarm.wishes.get(secret.name), Do.RESYNC)}
-        reason = Reason.CONTENT_CHANGED
-        why = f"an operator wants version {current.version} recreated, as the configuration is now"
-        usable = target.usable
-        former = usable if usable in copies else copies[0]
-        former = _with_same_driver(former, target, swarm) if former else None
     holder: DockerSecret | None = None
-    for candidate in names_of(secret.stem, current, remade):
-        holder = name_holder(secret, candidate, instance, swarm)
+    for docker_name in names_of(secret.stem, current, remade):
+        holder = name_holder(secret, docker_name, instance, swarm)
         if holder is None:
-            return CreateSecret(
-                secret=secret.name,
-                identity=current,
-                content=secret.content,
-                docker_name=candidate,
-                labels=labels,
-                reason=reason,
-                why=why,
-                former=(former.id, former.docker_name) if former else None,
-                earlier=tuple((version.id, version.docker_name) for version in target.own),
-                files={version.id: version.files for version in target.own},
-            )
-        ours = holder.id in swarm.mirror_by_id or is_part(holder.labels)
-        if not ours or holder.labels.get(INSTANCE) != instance:
+            action = _create_action(target, current, docker_name, instance)
+            if copies:
+                return _as_resync(action, remade, _former_copy(target, copies, swarm), swarm)
+            return action
+        if not _is_own(holder, instance, swarm):
             break
-        # It is this bridge's, for another path, an earlier life of the path, or another secret
-        # that adopted it: try a name with a suffix (I12).
+        # This bridge has the name for another path, an earlier life of the path, or another secret
+        # that adopted it. The next name has a suffix (I12).
     return _name_taken(secret, current, holder, instance, swarm)
+
+
+def _is_own(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
+    """Return whether a Docker secret is a version of this instance, or a file of one."""
+    if holder.labels.get(INSTANCE) != instance:
+        return False
+    return holder.id in swarm.mirror_by_id or is_part(holder.labels)
+
+
+def _create_action(
+    target: Target, current: Identity, docker_name: str, instance: str
+) -> CreateSecret:
+    secret = target.secret
+    return CreateSecret(
+        secret=secret.name,
+        identity=current,
+        content=secret.content,
+        docker_name=docker_name,
+        labels={**labels_of(instance, secret.name, current), SHAPE: secret.content.shape},
+        reason=Reason.NEW_VERSION,
+        why=f"version {current.version} of {secret.source} is new",
+        former=None,
+        earlier=tuple((version.id, version.docker_name) for version in target.own),
+        files={version.id: version.files for version in target.own},
+    )
+
+
+def _as_resync(
+    action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
+) -> CreateSecret:
+    """Return the action for a version that is already mirrored, and that ``resync`` recreates."""
+    requester = asked_for(swarm.wishes.get(action.secret), Do.RESYNC)
+    number = action.identity.version
+    return replace(
+        action,
+        labels={**action.labels, REMADE: str(remade), **requester},
+        reason=Reason.CONTENT_CHANGED,
+        why=f"an operator wants version {number} recreated, as the configuration is now",
+        former=(former.id, former.docker_name) if former else None,
+    )
+
+
+def _former_copy(
+    target: Target, copies: Sequence[SecretVersion], swarm: SwarmView
+) -> SecretVersion | None:
+    """Return the copy that makes a new one needless if their bytes are equal; or None."""
+    usable = target.usable
+    former = usable if usable is not None and usable in copies else copies[0]
+    docker_secret = swarm.secret_by_id.get(former.id)
+    if docker_secret is None:
+        return None
+    if docker_secret.template_driver != target.secret.content.template_driver:
+        return None  # the engine would make a different file from the same bytes
+    return former
 
 
 def _name_taken(
@@ -385,19 +462,10 @@ def name_holder(
 ) -> DockerSecret | None:
     """Return the Docker secret that occupies a new version's name, or that of one of its files."""
     parts = part_names(secret.name, list(secret.content.by_file), docker_name).values()
-    return next(filter(None, (swarm.holder_of(n, instance) for n in (docker_name, *parts))), None)
-
-
-def _with_same_driver(
-    version: SecretVersion, target: Target, swarm: SwarmView
-) -> SecretVersion | None:
-    """Return the version if it can stand in for a new one with equal bytes; otherwise None.
-
-    With another template driver, the engine would make a different file from the same bytes.
-    """
-    wanted = target.secret.content.template_driver
-    docker_secret = swarm.secret_by_id.get(version.id)
-    return version if docker_secret and docker_secret.template_driver == wanted else None
+    for name in (docker_name, *parts):
+        if holder := swarm.holder_of(name, instance):
+            return holder
+    return None
 
 
 def refusal(
@@ -405,15 +473,10 @@ def refusal(
 ) -> Verdict | None:
     """Return the verdict on this content of this version, from memory or the state config."""
     for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
-        if verdict and (verdict.identity, verdict.shape) == (identity, secret.content.shape):
+        if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:
             return verdict
     return None
 
 
-def _hold(secret: DesiredSecret, reason: Reason, message: str) -> Hold:
-    return Hold(secret=secret.name, reason=reason, message=message)
-
-
-def _with_hold(target: Target, reason: Reason, message: str, *, waits: bool = False) -> Target:
-    hold = Hold(secret=target.secret.name, reason=reason, message=message, waits=waits)
-    return replace(target, hold=hold)
+def _hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:
+    return Hold(secret=secret.name, reason=reason, message=message, waits=waits)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import TypeVar
 
 from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
@@ -19,7 +20,7 @@ from bridge.model.versions.source import Identity
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Watch:
-    """What this process has observed of one service's tasks during a rollout.
+    """This process's observations of one service's tasks during a rollout.
 
     Unrelated to ``loop.watch.Watch``, which observes Vault and the swarm.
 
@@ -27,17 +28,17 @@ class Watch:
         wanted: Ids of the Docker secrets that the tasks should hold.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets.
         good: Ids of the running tasks that hold all of ``wanted``.
-        since: When exactly these tasks, and no other live ones, were first observed.
+        since: The time from which exactly these tasks, and no other live ones, were observed.
         best: The highest number of good tasks observed at once.
         idle: Observed seconds since ``best`` last increased.
-        looked: When the tasks were last read.
+        looked: The time of the latest read of the tasks.
         died: Whether a good task failed while the engine was not replacing tasks.
         lost: Ids of the service's tasks that were observed on nodes that were down.
         stuck: Observed seconds during which no task could start. They are excluded from ``idle``.
-        started: The id of the task with all of ``wanted`` that a node has prepared or started, by
-            its ``place``.
-        vanished: For each ``place``, how many such tasks Swarm has replaced and forgotten between
-            two reads, as it does without a task history.
+        started: The id of the latest task with all of ``wanted`` that a node has prepared or
+            started, by ``Task.place``: its slot, or its node in a global service.
+        vanished: The number of such tasks that Swarm replaced and forgot between two reads, by
+            ``Task.place``. That happens if Swarm keeps no task history.
     """
 
     wanted: frozenset[str]
@@ -58,6 +59,10 @@ class Watch:
         """Whether tasks vanish in a loop. One alone may have left a node that was drained."""
         return any(count > 1 for count in self.vanished.values())
 
+    def shifted(self, seconds: float) -> Watch:
+        """Return a copy for a clock that was set forward by ``seconds``."""
+        return replace(self, since=self.since + seconds, looked=self.looked + seconds)
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Trial:
@@ -66,12 +71,16 @@ class Trial:
     Attributes:
         earlier: The total from earlier rollouts that a deploy interrupted.
         current: The time in the current rollout.
-        looked: When the tasks were last read.
+        looked: The time of the latest read of the tasks.
     """
 
     earlier: float = 0.0
     current: float = 0.0
     looked: float
+
+    def shifted(self, seconds: float) -> Trial:
+        """Return a copy for a clock that was set forward by ``seconds``."""
+        return replace(self, looked=self.looked + seconds)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -80,15 +89,15 @@ class Backoff:
 
     Attributes:
         tries: The number of consecutive failures.
-        until: When the action may be retried.
+        until: The time from which the action may be retried.
         message: The latest error.
         reason: The reason to report for the delayed change.
         passes: Whether the failure is transient. Otherwise an operator must act.
         unknown: Whether the action may have taken effect, or still may (I13).
         secrets: Names of the action's secrets.
         service: The name of the service that the action updates; empty if none.
-        issuer: As in ``MintGeneration``. A different issuer cancels the backoff.
-        request: As in ``MintGeneration``. A new request cancels the backoff.
+        issuer: The ``issuer`` of a failed ``MintGeneration``. Another one cancels the backoff.
+        request: The ``request`` of a failed ``MintGeneration``. A new one cancels the backoff.
     """
 
     tries: int
@@ -101,6 +110,10 @@ class Backoff:
     service: str = ""
     issuer: str = ""
     request: str = ""
+
+    def shifted(self, seconds: float) -> Backoff:
+        """Return a copy for a clock that was set forward by ``seconds``."""
+        return replace(self, until=self.until + seconds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,14 +130,18 @@ class SecondLook:
     reason: Reason
     as_of: float
 
+    def shifted(self, seconds: float) -> SecondLook:
+        """Return a copy for a clock that was set forward by ``seconds``."""
+        return replace(self, as_of=self.as_of + seconds)
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Memory:
-    """Everything that a process remembers from one cycle to the next.
+    """The state that a process keeps from one cycle to the next.
 
     Attributes:
         seen: Vault's current version and when it was first observed, by secret name.
-        watches: The task histories of services in a rollout, by service id.
+        watches: The observations of services in a rollout, by service id.
         verdicts: Content that this process refused, by secret name, until the state config has it.
         backoffs: Delays after failures, by ``action_key``.
         rolls: The times at which each service was rolled to each Docker secret, by
@@ -133,11 +150,11 @@ class Memory:
         vanished: The start of the first lookup that did not find a generation's lease, by Docker
             secret id.
         lease_ends: Each lease's expiry as of the last lookup that found it, by Docker secret id.
-        dates: Dated events translated to this process's clock, by the id of their object and the
-            original date. See ``since``.
-        met: First-observed times. A service update is keyed by the service id and the engine's
-            start time of the update. A Docker secret is keyed by its id and 0, and so is a task on
-            a lost node.
+        dates: The times of dated events on this process's clock, by ``(object id, original date)``.
+            See ``since``.
+        met: The times at which objects were first observed, by ``(object id, date)``. For a service
+            update, these are the service's id and the engine's start time of the update. For a
+            Docker secret, or a task on a lost node, the date is 0.
         trials: Trial times of versions that are not yet good, by service id and version id.
         values: Names of the generations whose value this process keeps for an alias.
     """
@@ -167,8 +184,12 @@ class Memory:
         self, events: Iterable[tuple[str, float]], now: float
     ) -> dict[tuple[str, float], float]:
         """Return ``since`` for many events, keyed by owner and date."""
-        dates = self.dates
-        return {event: dates.get(event, min(event[1], now)) for event in events}
+        # Not by calling ``since``: this runs for every dated label in every cycle.
+        times = {}
+        for event in events:
+            _, date = event
+            times[event] = self.dates.get(event, min(date, now))
+        return times
 
     def met_at(self, owner: str, now: float, date: float = 0.0) -> float:
         """Return when an object or update was first observed; ``now`` if it is new."""
@@ -176,26 +197,36 @@ class Memory:
 
     def moved(self, by: float) -> Memory:
         """Return a copy with all times shifted by ``by`` seconds, after a clock step."""
+        seen = {name: (identity, time + by) for name, (identity, time) in self.seen.items()}
+        rolls = {}
+        for key, times in self.rolls.items():
+            rolls[key] = tuple(time + by for time in times)
         return Memory(
-            seen={name: (identity, at + by) for name, (identity, at) in self.seen.items()},
-            watches={
-                key: replace(watch, since=watch.since + by, looked=watch.looked + by)
-                for key, watch in self.watches.items()
-            },
+            seen=seen,
+            watches=_shifted_records(self.watches, by),
             verdicts=self.verdicts,
-            backoffs={key: replace(b, until=b.until + by) for key, b in self.backoffs.items()},
-            rolls={key: tuple(at + by for at in times) for key, times in self.rolls.items()},
-            second_looks={
-                key: replace(confirmation, as_of=confirmation.as_of + by)
-                for key, confirmation in self.second_looks.items()
-            },
-            vanished={key: at + by for key, at in self.vanished.items()},
-            lease_ends={key: at + by for key, at in self.lease_ends.items()},
-            dates={key: at + by for key, at in self.dates.items()},
-            met={key: at + by for key, at in self.met.items()},
-            trials={key: replace(t, looked=t.looked + by) for key, t in self.trials.items()},
+            backoffs=_shifted_records(self.backoffs, by),
+            rolls=rolls,
+            second_looks=_shifted_records(self.second_looks, by),
+            vanished=_shifted(self.vanished, by),
+            lease_ends=_shifted(self.lease_ends, by),
+            dates=_shifted(self.dates, by),
+            met=_shifted(self.met, by),
+            trials=_shifted_records(self.trials, by),
             values=self.values,
         )
+
+
+_Key = TypeVar("_Key")
+_Record = TypeVar("_Record", Watch, Trial, Backoff, SecondLook)
+
+
+def _shifted(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:
+    return {key: time + seconds for key, time in times.items()}
+
+
+def _shifted_records(records: Mapping[_Key, _Record], seconds: float) -> dict[_Key, _Record]:
+    return {key: record.shifted(seconds) for key, record in records.items()}
 
 
 class Result(StrEnum):
@@ -203,7 +234,7 @@ class Result(StrEnum):
 
     DONE = "done"
     MOVED = "moved"  # a concurrent write came first: read again at once
-    UNKNOWN = "unknown"  # no answer came (I13): read before retrying
+    UNKNOWN = "unknown"  # the write got no answer (I13): read before retrying
     REFUSED = "refused"  # the content was refused, and would be again
     FAILED = "failed"  # retry later
 
@@ -215,7 +246,7 @@ class Outcome:
     Attributes:
         verdict: The content verdict, if the content was refused.
         reason: The cause of a failure; ``TRYING_AGAIN`` if nothing more specific is known.
-        set_aside: Why ``precheck`` quarantined a new credential; empty if it did not.
+        set_aside: The reason why ``precheck`` quarantined a new credential; empty if it did not.
         content_dates: The dates with which a version was created; None if all its content is new.
         created: The Docker secret that commits the version that the action created, if any.
     """

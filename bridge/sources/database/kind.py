@@ -1,17 +1,17 @@
-"""The kind ``database``: how a dynamic role is configured and checked, and issues credentials."""
+"""The kind ``database``: a dynamic role's configuration, policy rules and preflight checks."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from bridge.decide.credentials.renew import RENEW_AT
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level, to_grant
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
@@ -67,7 +67,8 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
         api_path = f"{source.mount}/roles/{source.role}"
-        return (Rule(api_path, ("read",), "see how long its credentials live"), _tune_rule(source))
+        role_rule = Rule(api_path, ("read",), "see how long its credentials live")
+        return (role_rule, _tune_rule(source))
 
     def check(
         self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float
@@ -83,15 +84,22 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
-        where, cap = keys_of(source, desired) or str(source), ""
-        for limit, setting in reversed(limits):
-            if not limit:
-                message = f"leases may be shorter, since the bridge may not read {setting}"
+
+        where = keys_of(source, desired) or str(source)
+        role = seen
+        cap = ""
+        # Of equal limits the message names the last one here, which is the mount's.
+        for limit in reversed(limits):
+            if not limit.seconds:
+                message = f"leases may be shorter, since the bridge may not read {limit.setting}"
                 yield Finding(Level.WARNING, where, message + to_grant(_tune_rule(source)))
-            elif limit <= seen.max_ttl:
-                seen = RoleDocument(min(seen.default_ttl, limit), limit)
-                cap = f"; {setting} limits leases to {span(limit)}, whatever the role says"
-        yield from check_role(source, seen, desired, cap)
+            elif limit.seconds <= role.max_ttl:
+                role = RoleDocument(min(role.default_ttl, limit.seconds), limit.seconds)
+                cap = (
+                    f"; {limit.setting} limits leases to {span(limit.seconds)}, whatever the role"
+                    " says"
+                )
+        yield from check_role(source, role, desired, cap)
         yield from check_revocation(source, definition, where)
 
 
@@ -99,22 +107,39 @@ def _tune_rule(source: DatabaseRole) -> Rule:
     return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "see the mount's limit for leases")
 
 
-def _lease_limits(vault: Vault, source: DatabaseRole) -> list[tuple[float, str]]:
-    """Return other limits on a role's leases, as seconds (0 if unknown) and setting's name.
+class _Limit(NamedTuple):
+    """A setting outside the role that limits its leases; ``seconds`` is 0 if it is unreadable."""
 
-    A lease is revoked with its custody token, so the limits of that token count too.
-    """
-    roles, tuned = vault.leases.roles, "`max_lease_ttl` of the mount {}/ (or of the server)"
-    mount = roles.max_lease_ttl(source.mount, f"roles/{source.role}")
-    limits = [(mount, tuned.format(source.mount))]
-    with suppress(VaultRefused):  # reported with the token role
-        token = (vault.leases.token_role() if vault.leases.has_token_role else None) or {}
-        if explicit := token.get("token_explicit_max_ttl"):
-            limits.append((explicit, "`token_explicit_max_ttl` of the custody's token role"))
-        capped = token and not token.get("token_period")
-        if capped and (max_ttl := roles.mount("auth/token/create").max_ttl):
-            limits.append((max_ttl, tuned.format("auth/token")))
+    seconds: float
+    setting: str
+
+
+def _lease_limits(vault: Vault, source: DatabaseRole) -> list[_Limit]:
+    """Return the mount's limit on a role's leases, and then those of the custody token."""
+    max_ttl = vault.leases.roles.max_lease_ttl(source.mount, f"roles/{source.role}")
+    limits = [_mount_limit(source.mount, max_ttl)]
+    # A lease is revoked with its custody token, so the limits of that token count too.
+    with suppress(VaultRefused):  # the check of the token role reports this
+        limits.extend(_custody_limits(vault))
     return limits
+
+
+def _custody_limits(vault: Vault) -> Iterator[_Limit]:
+    if not vault.leases.has_token_role:
+        return
+    token_role = vault.leases.token_role()
+    if not token_role:
+        return
+    if explicit_max_ttl := token_role.get("token_explicit_max_ttl"):
+        yield _Limit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
+    if token_role.get("token_period"):
+        return  # the mount's limit does not apply to a periodic token
+    if max_ttl := vault.leases.roles.mount("auth/token/create").max_ttl:
+        yield _mount_limit("auth/token", max_ttl)
+
+
+def _mount_limit(mount: str, seconds: float) -> _Limit:
+    return _Limit(seconds, f"`max_lease_ttl` of the mount {mount}/ (or of the server)")
 
 
 _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
@@ -123,7 +148,7 @@ _POSTGRESQL = re.compile(
 )
 _DISABLES_USER = re.compile(r"\b(DROP\s+USER|ACCOUNT\s+LOCK|CALL|EXECUTE)\b", re.IGNORECASE)
 _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
-"""An ACL rule of Redis or Valkey. Both close the connections of a deleted user."""
+"""An ACL rule of Redis or Valkey."""
 
 
 def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
@@ -134,17 +159,18 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
     """
     creation = sql_of(role.get("creation_statements"))
     revocation = sql_of(role.get("revocation_statements")).strip()
-    # Statements replace Vault's own, and MySQL's users have no expiry to fall back on.
+    # A role's statements replace Vault's default ones, and a MySQL user never expires by itself.
     if _MYSQL.search(creation) and revocation and not _DISABLES_USER.search(revocation):
         message = (
             f"revoking a lease of {source} does not drop its user, which may still log in: begin"
             " the role's `revocation_statements` with `DROP USER`"
         )
         yield Finding(Level.WARNING, where, message)
+
     if closes_connections(role.get("revocation_statements")):
         return
     if "{{" not in creation and _ACL_RULE.search(creation):
-        return
+        return  # Redis and Valkey close the connections of a deleted user
     if _MYSQL.search(creation):
         remedy = (
             "let the role's `revocation_statements` drop the user and then run"
@@ -166,41 +192,54 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
 def check_role(
     source: Source, role: RoleDocument, desired: Desired, cap: str = ""
 ) -> Iterator[Finding]:
-    """Report whether a role's leases last long enough for a roll and an outage.
-
-    A lease is renewed when two thirds of it are left, so at least that much is always left. When a
-    pipeline replaces its credential is unknown, so only the TTL of its leases is judged.
+    """Report for each secret of a role whether its leases outlast a rollout and an outage.
 
     Args:
         cap: A suffix for the message, naming a setting that limits leases besides the role.
     """
     timeout = desired.rollout.timeout
     for secret in desired.secrets:
-        lease = secret.content.lease
-        pipeline = lease is not None and lease.role == source
-        if secret.source != source and not pipeline:
-            continue
-        where = f"secrets.{secret.name}{'.kv.lease' if pipeline else ''}"
-        min_ttl = (timeout + OUTAGE) / RENEW_AT
-        remaining = secret.lease.rotate_before * role.max_ttl
-        if role.default_ttl < min_ttl:
-            message = (
-                f"leases of {source} live {span(role.default_ttl)}, and two thirds must outlast"
-                f" a roll (rollout.timeout, {span(timeout)}) and an outage ({span(OUTAGE)}): set"
-                f" the role's `default_ttl` to {span(min_ttl)} or more"
-            )
-            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
-        elif remaining < 2 * timeout and not pipeline:
-            message = (
-                f"a new generation is made when {span(remaining)} of {span(role.max_ttl)} are left"
-                f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
-                " the role's `max_ttl` higher, or `rotate_before`"
-            )
-            yield Finding(Level.ERROR, where, message + cap, Exit.HELD)
+        if _has_pipeline_lease(secret, source):
+            where = f"secrets.{secret.name}.kv.lease"
+        elif secret.source == source:
+            where = f"secrets.{secret.name}"
         else:
-            message = (
-                f"{source} gives {span(role.default_ttl)} at a time, {span(role.max_ttl)} at most"
-            )
-            if pipeline:
-                message += ": the pipeline must write a new version before that"
-            yield Finding(Level.OK, where, message + cap)
+            continue
+
+        if error := _ttl_error(source, role, secret, timeout):
+            yield Finding(Level.ERROR, where, error + cap, Exit.HELD)
+            continue
+        message = f"{source} gives {span(role.default_ttl)} at a time, {span(role.max_ttl)} at most"
+        if _has_pipeline_lease(secret, source):
+            message += ": the pipeline must write a new version before that"
+        yield Finding(Level.OK, where, message + cap)
+
+
+def _has_pipeline_lease(secret: DesiredSecret, source: Source) -> bool:
+    """Return whether a pipeline writes credentials of this role to the secret's KV path."""
+    lease = secret.content.lease
+    return lease is not None and lease.role == source
+
+
+def _ttl_error(
+    source: Source, role: RoleDocument, secret: DesiredSecret, timeout: float
+) -> str | None:
+    """Return the message that a role's TTLs are too short for a secret; None if they suffice."""
+    # A lease is renewed when two thirds of it are left, so an outage may begin with only that much.
+    min_ttl = (timeout + OUTAGE) / RENEW_AT
+    if role.default_ttl < min_ttl:
+        return (
+            f"leases of {source} live {span(role.default_ttl)}, and two thirds must outlast"
+            f" a roll (rollout.timeout, {span(timeout)}) and an outage ({span(OUTAGE)}): set"
+            f" the role's `default_ttl` to {span(min_ttl)} or more"
+        )
+    if _has_pipeline_lease(secret, source):
+        return None  # the bridge does not know when a pipeline replaces its credential
+    remaining = secret.lease.rotate_before * role.max_ttl
+    if remaining < 2 * timeout:
+        return (
+            f"a new generation is made when {span(remaining)} of {span(role.max_ttl)} are left"
+            f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
+            " the role's `max_ttl` higher, or `rotate_before`"
+        )
+    return None
