@@ -6,7 +6,7 @@ import argparse
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 from statistics import median
@@ -16,6 +16,7 @@ from bridge.model.text.times import instant
 from tests.bench.figures import Figure, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration
+from tests.bench.subject import Subject, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.proxy import Exchange, Phase, Proxy
@@ -23,6 +24,7 @@ from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
 ROTATIONS = 9
+SIZES = (10, 1000)
 
 
 @contextmanager
@@ -98,29 +100,33 @@ def latency() -> Iterator[Figure]:
     yield Figure(what="noticed to updated spec", ours=median(own) * 1000, unit="ms", limit=100)
 
 
-def crowded() -> Iterator[Figure]:
-    """Measure one rotation among 1,000 services, against the same among 10."""
-    few, many = _among_services(10), _among_services(1000)
+def crowded(sizes: Sequence[int] = SIZES, subject: Subject | None = None) -> Iterator[Figure]:
+    """Measure one rotation among many services, against the same among few."""
+    few, many = (_among_services(count, subject or Subject()) for count in sizes)
     for index, start in enumerate(("write", "noticed")):
         yield Figure(
-            what=f"{start} to updated spec, 1000 services",
+            what=f"{start} to updated spec, {sizes[1]} services",
             ours=many[index],
             unit="s",
-            limit=2.0,
-            control="with 10 services",
+            limit=1.5,
+            control=f"with {sizes[0]} services",
             theirs=few[index],
         )
 
 
-def _among_services(count: int) -> tuple[float, float]:
+def _among_services(count: int, subject: Subject) -> tuple[float, float]:
     """Return the medians of ``_rotations``. The other services have a secret, and no tasks."""
     with _lab(1) as (lab, proxy):
         lab.swarm.create_secret(lab.name("other"), b"x")
         for number in range(1, count):
             secrets = [(lab.name("other"), "other")]
             lab.service(f"idle{number}", runs=False, replicas=0, secrets=secrets)
-        lab.settings(poll={"interval": "1s"})
-        whole, own = zip(*_rotations(lab, proxy, _start(lab, proxy, 1)), strict=True)
+        lab.change("db", alias=True)
+        lab.settings(poll={"interval": "1s"}, vault=vault_as_init_writes(lab))
+        with subject.running(lab) as bridge:
+            bridge.wait_for("alias_switched")
+            with subject.profile(bridge, f"crowded-{count}"):
+                whole, own = zip(*_rotations(lab, proxy, bridge), strict=True)
     return median(whole), median(own)
 
 
@@ -194,4 +200,12 @@ def all_figures() -> Iterator[Figure]:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("only", nargs="?", choices=_MEASURES)
-    print_table(_MEASURES.get(parser.parse_args().only, all_figures)())
+    parser.add_argument("--sizes", type=int, nargs=2, default=SIZES, help="for `crowded`")
+    Subject.add_options(parser)
+    given = parser.parse_args()
+    if given.only == "crowded":
+        print_table(crowded(given.sizes, Subject(given.tree, given.profiles)))
+    elif Subject(given.tree, given.profiles) != Subject():
+        parser.error("--tree and --profiles are for `crowded`")
+    else:
+        print_table(_MEASURES.get(given.only, all_figures)())
