@@ -277,8 +277,8 @@ def _commands() -> Iterator[str]:
     yield (
         "`vault-bridge`, or `python -m bridge`. Every command takes these options, before or after"
         " its name; where one is given twice, the last one counts. `vault-bridge --version` prints"
-        " the version, and those of Docker and Vault that it works with. `man vault-bridge` shows"
-        " this page where the manual page is installed."
+        " the version, the revision if the build knew it, and the versions of Docker and Vault that"
+        " it works with. `man vault-bridge` shows this page where the manual page is installed."
     )
     yield ""
     yield from _options(COMMON)

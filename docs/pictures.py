@@ -1,4 +1,4 @@
-"""Draws the README's pictures: the output of plan, sync and status for an invented swarm."""
+"""Draws the manual's pictures: the output of plan, sync and status for an invented swarm."""
 
 from __future__ import annotations
 

@@ -12,6 +12,7 @@ from urllib.parse import unquote, urlsplit
 
 import pytest
 
+from bridge import __version__
 from tests.docs.pages import blocks, instead, script_of, sections
 from tests.support.certificates import Authority
 from tests.support.database import Database
@@ -29,7 +30,7 @@ pytestmark = [pytest.mark.delivery, pytest.mark.timeout(1800)]
 STACK = "docs/how-to/run-as-a-stack.md"
 ADD = "docs/how-to/add-a-secret.md"
 OWN = "docs/how-to/rotate-its-own-credential.md"
-IMAGE, NEXT = "vault-swarm-bridge:0.1.0", "vault-swarm-bridge:0.2.0"
+IMAGE, NEXT = f"vault-swarm-bridge:{__version__}", "vault-swarm-bridge:next"
 
 
 class Site:
@@ -216,7 +217,8 @@ class Site:
         for engine in map(self.nodes.engine, self.nodes.names):
             container = docker(engine, "create", IMAGE).strip()
             docker(engine, "commit", "--change", "LABEL next=1", container, NEXT)
-        self.sh(instead(script_of(STACK, "Update the image"), {"registry.example.net/": ""}))
+        update = script_of(STACK, "Update the image")
+        self.sh(instead(update, {f"registry.example.net/{IMAGE}": NEXT}))
         tasks = self.swarm.tasks("bridge_bridge")
         assert [task["Spec"]["ContainerSpec"]["Image"] for task in tasks] == [NEXT] * 2
         self.sh("vault-bridge deploy")
