@@ -5,9 +5,12 @@ Each step takes values and returns a value, without I/O. The plan is the sum of 
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import expiry_alarms
 from bridge.decide.credentials.generations import (
+    Credentials,
     generations_by_name,
     look_after_leases,
     spare,
@@ -15,12 +18,12 @@ from bridge.decide.credentials.generations import (
 )
 from bridge.decide.decision import Decision, total
 from bridge.decide.resolve import Asked, resolved
-from bridge.decide.rollout.step import move_services
+from bridge.decide.rollout.step import Services, move_services
 from bridge.decide.stale_deploys import stale_deploys
 from bridge.decide.summary import summarise
 from bridge.decide.switch import switch_aliases
 from bridge.decide.upkeep import keep_up
-from bridge.decide.versions.choose import choose_versions, find_targets
+from bridge.decide.versions.choose import Versions, choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
 from bridge.decide.versions.refused_adoptions import with_revived_adoptions
 from bridge.model.configuration.desired import Desired
@@ -29,8 +32,25 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 
 
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Decided:
+    """A plan, with the results of the steps that it sums up."""
+
+    plan: Plan
+    context: Context
+    versions: Versions
+    credentials: Credentials
+    services: Services
+    decision: Decision
+
+
 def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -> Plan:
     """Return the plan of one cycle; the same arguments always give the same plan."""
+    return decide_in_steps(desired, world, memory, now).plan
+
+
+def decide_in_steps(desired: Desired | Asked, world: World, memory: Memory, now: float) -> Decided:
+    """Return the plan of ``decide`` together with what led to it."""
     # 0. Expand trees and service labels into a plain list of secrets.
     resolution = resolved(desired, world)
     world = with_revived_adoptions(world, resolution.desired)
@@ -62,4 +82,11 @@ def decide(desired: Desired | Asked, world: World, memory: Memory, now: float) -
     # A stale deploy is recorded before its repair and pruning remove the traces of it.
     decided = total((aliases, stale, *steps, Decision(holds=context.unmet)))
     decided += expiry_alarms(generations, decided, context)
-    return summarise(decided, versions, services, credentials, context, aliases=aliases)
+    return Decided(
+        plan=summarise(decided, versions, services, credentials, context, aliases=aliases),
+        context=context,
+        versions=versions,
+        credentials=credentials,
+        services=services,
+        decision=decided,
+    )

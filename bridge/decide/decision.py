@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from bridge.model.cycle.actions import Action, Chain
 from bridge.model.cycle.conditions import Hold
@@ -19,6 +19,7 @@ class Decision:
         notices: Information that needs no action.
         wake: Times at which time alone may change the decision, seconds since the epoch.
         ending: Whether a revocation or expiry is under way that a run should wait for.
+        wake_by_secret: Those of the times in ``wake`` that concern one secret, each after its name.
     """
 
     chains: tuple[Chain, ...] = ()
@@ -26,6 +27,13 @@ class Decision:
     notices: tuple[Hold, ...] = ()
     wake: tuple[float, ...] = ()
     ending: bool = False
+    wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
+
+    def about(self, secret: str) -> Decision:
+        """Return the decision with all its wakeup times assigned to one secret."""
+        if not self.wake:
+            return self
+        return replace(self, wake_by_secret=tuple((secret, at) for at in self.wake))
 
     def __add__(self, other: Decision) -> Decision:
         return total((self, other))
@@ -43,6 +51,7 @@ def total(decisions: Iterable[Decision]) -> Decision:
         notices=tuple(notice for decision in decisions for notice in decision.notices),
         wake=tuple(at for decision in decisions for at in decision.wake),
         ending=any(decision.ending for decision in decisions),
+        wake_by_secret=tuple(pair for decision in decisions for pair in decision.wake_by_secret),
     )
 
 

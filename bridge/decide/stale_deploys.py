@@ -54,7 +54,7 @@ def stale_deploys(targets: Iterable[Target], services: Services, context: Contex
             for rollout in services.users[target.secret.name]:
                 decision = _decide(_Case(rollout.service, target, context, hand_made))
                 if decision:
-                    decisions.append(decision)
+                    decisions.append(decision.about(target.secret.name))
     return total(decisions)
 
 

@@ -75,7 +75,8 @@ def _upkeep_of_secret(
     if not frozen:
         chains += one_by_one(*deletion_marks(target), *pruning.removals)
     chains += (*_verdict_notes(target, context), *approvals_over(target, swarm.approvals, swarm))
-    return Decision(chains=chains, wake=(*pruning.wake, *_deletion_times(target, context)))
+    wake = (*pruning.wake, *_deletion_times(target, context))
+    return Decision(chains=chains, wake=wake).about(target.secret.name)
 
 
 def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:

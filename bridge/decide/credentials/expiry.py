@@ -54,7 +54,7 @@ def expiry_alarms(
             for service in context.swarm.services_by_secret.get(generation.mirror.id, ()):
                 if (name, service.id) in moving:
                     continue  # it leaves the credential in this cycle
-                alarms.append(_alarm(generation, service.name, causes, rules, context))
+                alarms.append(_alarm(generation, service.name, causes, rules, context).about(name))
     return total(alarms)
 
 

@@ -53,10 +53,12 @@ class Credentials:
 
     Attributes:
         conditions: The condition of each generation, by secret name.
+        frozen: Whether many secrets or leases are missing at once, so that nothing is revoked.
     """
 
     decision: Decision
     conditions: Mapping[str, tuple[LeaseCondition, ...]]
+    frozen: bool = False
 
 
 def generations_by_name(context: Context) -> dict[str, list[Generation]]:
@@ -153,7 +155,7 @@ def look_after_leases(
         if target and target.secret.leased:
             due = due_of(target, _in_force(target, leased, context.swarm), context)
         of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
-        decisions.append(of_leases)
+        decisions.append(of_leases.about(name))
         if notice := repeated_losses(of_secret, context):
             decisions.append(Decision(notices=(notice,)))
     decision = _one_end_per_credential(total(decisions), context.swarm)
@@ -166,7 +168,7 @@ def look_after_leases(
         ),
         wake=() if opening is None else (opening,),
     )
-    return Credentials(decision, conditions)
+    return Credentials(decision, conditions, frozen)
 
 
 def spare(credentials: Credentials, rollouts: Decision) -> Credentials:

@@ -634,11 +634,15 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
 
 
 def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> int:
+    """Count and mark the services that ``max_services`` applies to."""
+    if context.desired.max_services is None:
+        return 0
     count = 0
     for rollout in rollouts:
         if rollout.service.reruns:
             continue  # no task of a job is restarted
         if any(_is_unapproved(binding, context) for binding in rollout.bindings.values()):
+            rollout.is_counted = True
             count += 1
     return count
 

@@ -21,7 +21,7 @@ LONGEST_ELECTION = 20.0
 def schedule(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
     """Return the updates that are sent now, each after its records, and hold the others."""
     in_flight = _ids_in_flight(rollouts, context)
-    limit = context.rollout.most_in_flight(sum(map(_is_concerned, rollouts)))
+    limit = _limit(rollouts, context)
     own, earlier = _own_and_earlier(rollouts, context)
     # The bridge's own service does not wait for an update that is backed off.
     refused = set(map(rolled_service, context.memory.backoffs))
@@ -35,12 +35,22 @@ def schedule(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chai
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
         else:
             why = _why_no_place(rollout, in_flight, limit)
+            if why and rollout.service.id not in in_flight:
+                rollout.queued = _rank(rollout, first)
         if why:
             rollout.defer(b.held(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready)
         elif chain := _update_chain(rollout):
             chains.append(chain)
             in_flight.add(rollout.service.id)
     return tuple(chains)
+
+
+def _limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
+    """Return how many services may be in flight, and mark those that a percentage is taken of."""
+    concerned = list(filter(_is_concerned, rollouts)) if context.rollout.part_in_flight else []
+    for rollout in concerned:
+        rollout.is_counted = True
+    return context.rollout.most_in_flight(len(concerned))
 
 
 def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:

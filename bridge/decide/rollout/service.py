@@ -39,6 +39,10 @@ class ServiceRollout:
             alias. Written by ``gather_for_switch``.
         ready: The changes that no rule has held so far. ``admit`` fills it; that step and all later
             ones remove changes with ``defer``. ``schedule`` sends the rest.
+        is_counted: Whether it counts towards ``max_services``, or towards the base of a percentage
+            in ``max_in_flight``. Written by ``admit`` and ``schedule``.
+        queued: Its sort key among the services that wait only for ``max_in_flight``; None if it
+            is not one of them. Written by ``schedule``.
         wake_updater: The write that restarts a hung updater. Written by ``assess``.
         notes: The labels to write, except those that precede the update. Added by ``records``,
             within ``assess``.
@@ -66,6 +70,8 @@ class ServiceRollout:
     notices: list[Hold] = field(default_factory=list)
     wake: list[float] = field(default_factory=list)
     conditions: dict[str, ServiceCondition] = field(default_factory=dict)
+    is_counted: bool = False
+    queued: tuple[int, ...] | None = None
 
     @property
     def versions(self) -> list[SecretVersion]:
