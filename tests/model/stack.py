@@ -147,9 +147,14 @@ class Stack(Promises):
             if reference["SecretID"] in self.alias_of:
                 held = self.look().mirror_by_id.get(self.alias_of[reference["SecretID"]])
                 own = self.look().mirrors_of("default", held.secret) if held else ()
-                if any(version.good and version != held for version in own) or self.has_ended(held):
+                proven = (v for v in own if v.good or self.awaits_only_a_deploy(v.id))
+                if any(version != held for version in proven) or self.has_ended(held):
                     return False
         return True
+
+    def awaits_only_a_deploy(self, version_id: str) -> bool:
+        """Return whether all services with tasks have run a version, but none takes some file."""
+        return False
 
     def has_ended(self, version: SecretVersion | None) -> bool:
         """Return whether a version's credential is invalid, so that any newer one is better."""
@@ -207,7 +212,7 @@ class Stack(Promises):
             for mapping in configured.services
         }
         services = (raw for raw in self.swarm.services() if raw["Spec"]["Name"] in mapped)
-        if any(map(replicas_of, services)):
+        if any(map(replicas_of, services)) and not self.awaits_only_a_deploy(version["ID"]):
             unproven = f"{name} gets {version['Spec']['Name']}, which is not proven"
             assert GOOD in _labels(version), unproven
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
 from bridge.model.versions.labels import ALIAS_OF
 from tests.model.leased import LEASED
@@ -16,6 +15,7 @@ from tests.model.test_files import Files
 from tests.model.test_leased import RECOVERY, LeasedModel
 from tests.model.test_model import Model
 from tests.support.fakes import LATE, POISON
+from tests.support.fakes.store import replicas_of
 
 
 class KvStack(Stack):
@@ -102,12 +102,22 @@ class FileDeploys(KvStack, Files):
         self.loop, self.every = self.every, 0
         Model.trouble_ends(self)
 
-    def is_settled(self, path):
-        """The aliases wait while a file is only in services that are scaled to 0."""
-        if self.has_tasks_for_each_file(self.ledger.writes_to(path)[-1]):
-            return self.is_reported_synced(path)
-        reasons = {hold.reason for hold in self.plan.holds if hold.secret == path}
-        return self.is_reported_synced(path) or reasons == {Reason.ALIAS_OUTDATED}
+    def awaits_only_a_deploy(self, version_id):
+        self.ledger.update()
+        write = self.ledger.files[version_id].write
+        if write.path != "db":
+            return False
+        idle_fields = set().union(*(files.values() for files in self.files.values()))
+        for name, files in self.files.items():
+            service_id = self.ids[name]
+            if not replicas_of(self.swarm.service(service_id)):
+                continue
+            started = {secret for service, secret in self.swarm.started if service == service_id}
+            needed = {value for value in write.values if value.field in files.values()}
+            if not needed <= self.ledger.values_of(started):
+                return False
+            idle_fields -= set(files.values())
+        return bool(idle_fields)
 
 
 class LeasedDeploys(Stack, LeasedModel):

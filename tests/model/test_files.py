@@ -168,13 +168,9 @@ class Files(Claims, Withdrawals):
         left = [file.name for file in files if file.write is leaked and file.value.field != "user"]
         assert not left, f"{left} is destroyed in Vault, and stays though nothing needs it"
 
-    def is_settled(self, path):
-        """Return whether the state of a secret is as it should be at rest."""
-        return self.is_reported_synced(path)
-
     def all_is_current(self):
         assert all(map(self.has_current_values, self.ids)), self.plan
-        assert all(map(self.is_settled, ("db", "key"))), self.plan
+        assert all(map(self.is_reported_synced, ("db", "key"))), self.plan
         for condition in self.plan.conditions:
             assert {service.version for service in condition.services} == {condition.vault_version}
 
