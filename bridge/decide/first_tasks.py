@@ -2,8 +2,8 @@
 
 Such tasks often start together with their database, so their crashes prove little. The version
 therefore becomes a suspect: the service is rolled back at once, and tries the version alone when it
-is healthy. That try is an ordinary rollout, and gets the verdict. A job is judged only where
-no server has the secret.
+is healthy. That try is an ordinary rollout, and gets the verdict. A job is judged only if
+it takes a file that no server does.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
@@ -36,7 +37,7 @@ def first_task_marks(
             continue
         if not service.exits:
             by, failure = By.SUSPECT, _server_failure(rollout, version)
-        elif has_server:
+        elif has_server and service.name not in untried_by(version, target.secret, context.swarm):
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
             by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.first_tasks import failed_alias_marks, first_task_marks
+from bridge.decide.rollout.proof import proved_version
 from bridge.decide.rollout.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.approvals import is_spent
 from bridge.decide.versions.choose import Versions
-from bridge.decide.versions.failing import fails_after_all
 from bridge.decide.versions.marks import (
     deletion_marks,
     failing_marks,
@@ -24,12 +24,10 @@ from bridge.decide.versions.operators import let_go
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.stack_owned import stack_releases
 from bridge.decide.versions.target import Target
-from bridge.decide.versions.use import has_run_on, untried_by
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import masked_marks
 from bridge.model.stored.requests import APPROVED, Approval
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
@@ -125,45 +123,10 @@ def good_mark(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Mark the newest version good once all services but jobs are done, and each file has run."""
-    newest = target.mirrors[0] if target.mirrors and not context.swarm.blind else None
-    if newest is None or newest.good or newest.quarantined or newest.id in target.ended:
-        return
-    if not all(rollout.reruns or _is_done(rollout, newest) for rollout in rollouts):
-        return
-    if _is_proved(newest, rollouts) and not untried_by(newest, target.secret, context.swarm):
+    if version := proved_version(target, rollouts, context):
         why = "it is good: every service has converged and baked on it"
         put = {GOOD: timestamp(context.now)}
-        yield Annotate.on(newest, reason=Reason.CONVERGED, why=why, put=put)
-
-
-def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
-    """Return whether a server has run a version; a job counts only where there is no server."""
-    servers = [rollout for rollout in rollouts if not rollout.reruns]
-    if servers:
-        return any(has_run_on(server.service, version, server.context.swarm) for server in servers)
-    return any(_job_has_proved(rollout, version) for rollout in rollouts)
-
-
-def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    if version.leased or version.id not in rollout.service.secret_ids:
-        return False
-    tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
-    return any(task.state == "complete" or (task.running and rollout.baked) for task in tasks)
-
-
-def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a service has baked on a version, and has not failed on it since.
-
-    After such a failure, marking the version good would revoke the service's rollback target.
-    """
-    service, context = rollout.service, rollout.context
-    binding = rollout.bindings[version.secret]
-    ids = {ref.secret_id for ref in binding.files.references}
-    sent_back = binding.on_alias and version.rolled(service.id)  # by a deploy: its proof stands
-    if (ids != {version.id} and not sent_back) or version.is_rolling_to(service.id):
-        return False
-    baked = version.rolled(service.id) or rollout.baked
-    return baked and not fails_after_all(service, version, context.swarm, context.now)
+        yield Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put)
 
 
 def commands_over(

@@ -217,3 +217,43 @@ def test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias(lab):
     assert lab.status()["db"]["state"] == State.SYNCED
     for name in modes:
         (runs / name).unlink()  # the values are canaries
+
+
+def test_a_file_that_only_a_migration_takes_reaches_its_alias_and_is_proved_by_the_next_run(lab):
+    files = {"user": {"field": "username"}, "password": {"field": "password"}}
+    lab.secret("db", {"api": {"file": "user", "target": "user"}}, files=files, alias=True)
+    lab.settings(rollout={"bake": "1s", "on_finished_job": "scale_to_zero"})
+    lab.service("api", replicas=1)
+    lab.vault.write(lab.mount, "db", username="first", password="right at first")
+    lab.sync()
+
+    def alias(name):
+        secret = lab.swarm.secret(lab.name(name))
+        return {"SecretID": secret["ID"], "SecretName": lab.name(name)}
+
+    file = {"Name": "password", "UID": "0", "GID": "0", "Mode": 0o444}
+    container = {
+        "Image": IMAGE,
+        "Command": ["grep", "-q", "right", "/run/secrets/password"],
+        "Secrets": [{"File": file, **alias("db_password")}],
+    }
+    template = {"ContainerSpec": container, "RestartPolicy": {"Condition": "none"}}
+    once = {"Replicated": {"Replicas": 1}}
+    spec = {"Name": lab.name("migrate"), "TaskTemplate": template, "Mode": once}
+    lab.swarm.call("POST", "/services/create", spec)
+    former = alias("db_password")
+
+    lab.vault.write(lab.mount, "db", username="second", password="right again")
+    bridge = lab.start()
+    bridge.wait_for("alias_switched")
+    assert alias("db_password") != former
+    details = lab.json("status", lab.name("db"))["secrets"][0]["version_details"]
+    assert (details[0]["version"], details[0]["good"]) == (2, None)
+
+    def as_in_the_stack(spec):
+        spec["Mode"] = once
+        spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0].update(alias("db_password"))
+
+    lab.swarm.update_service(lab.name("migrate"), as_in_the_stack)
+    bridge.wait_for("unused")
+    assert lab.status()["db"]["state"] == State.SYNCED

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.model.test_deploys import Deploys
+from tests.model.test_deploys import Deploys, FileDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
 from tests.model.test_model import Model
@@ -64,4 +64,15 @@ def test_a_dead_credential_of_a_pipeline_does_not_keep_another_one_from_being_re
     model.seconds_pass(10)
     model.all_are_cured()
     model.seconds_pass(180)
+    model.teardown()
+
+
+def test_a_file_that_only_a_service_at_0_takes_does_not_hold_the_alias():
+    """A deploy sends ``b`` back to the alias, and only ``a`` takes the user name."""
+    model = FileDeploys()
+    settings = {"in_flight": 3, "everybody": True, "lags": False, "keep": 1, "verified": True}
+    model.begin(actions=("pause",) * 3, replicas=(0, 3, 1), skips=False, **settings)
+    model.time_passes(8)
+    model.the_other_field_is_patched("db", "good", seconds=12)
+    model.deployed()
     model.teardown()

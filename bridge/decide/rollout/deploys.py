@@ -64,9 +64,9 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
     wanted = binding.wanted
     if wanted is None or binding.cannot_wait or binding.leaked or not _is_ready(rollout, name):
         return False
-    if wanted.good:
-        return wanted == aliases.due and not aliases.lacking
-    return wanted.rolled(rollout.service.id)  # otherwise it must prove the version first
+    if wanted == aliases.due:
+        return not aliases.lacking
+    return not wanted.good and wanted.rolled(rollout.service.id)  # else it must prove it first
 
 
 def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]) -> None:

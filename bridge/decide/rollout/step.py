@@ -11,6 +11,7 @@ from bridge.decide.rollout.admission import admit
 from bridge.decide.rollout.bindings import bindings_by_service
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
+from bridge.decide.rollout.proof import partly_proved_version
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
@@ -83,7 +84,11 @@ def move_services(
 def _gather_for_aliases(
     targets: Sequence[Target], users: Mapping[str, Sequence[ServiceRollout]], context: Context
 ) -> dict[str, Aliases]:
-    by_name = {t.secret.name: aliases_of(t, context) for t in targets if t.secret.aliases}
+    by_name = {}
+    for target in targets:
+        if target.secret.aliases:
+            partly_proved = partly_proved_version(target, users[target.secret.name], context)
+            by_name[target.secret.name] = aliases_of(target, context, partly_proved)
     for name, aliases in by_name.items():
         gather_for_switch(name, aliases, users[name])
     return by_name

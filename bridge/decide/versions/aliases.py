@@ -39,8 +39,14 @@ class Aliases:
     lacking: str | None = None
 
 
-def aliases_of(target: Target, context: Context) -> Aliases:
-    """Return the state of a secret's aliases."""
+def aliases_of(
+    target: Target, context: Context, partly_proved: SecretVersion | None = None
+) -> Aliases:
+    """Return the state of a secret's aliases.
+
+    Args:
+        partly_proved: The newest version, if no rollout can prove more of it.
+    """
     swarm, configured = context.swarm, target.secret.aliases
     own = swarm.aliases_of(context.instance, target.secret.name)
     present = tuple(alias for alias in own if (alias.file, alias.name) in configured)
@@ -49,7 +55,7 @@ def aliases_of(target: Target, context: Context) -> Aliases:
     )
     held = min(_versions_in(present, swarm), key=by_order, default=None)
     urgent = bool(missing) or (held is not None and _is_harmful(held, target))
-    due = _due_version(target, held, context, urgent=urgent)
+    due = _due_version(target, held, partly_proved, context, urgent=urgent)
     aliases = Aliases(present=present, missing=missing, held=held, urgent=urgent, due=due)
     return _with_changes(aliases, due, target, context) if due else aliases
 
@@ -84,14 +90,20 @@ def _is_harmful(version: SecretVersion, target: Target) -> bool:
 
 
 def _due_version(
-    target: Target, held: SecretVersion | None, context: Context, *, urgent: bool
+    target: Target,
+    held: SecretVersion | None,
+    partly_proved: SecretVersion | None,
+    context: Context,
+    *,
+    urgent: bool,
 ) -> SecretVersion | None:
     usable = _usable_versions(target, urgent=urgent)
     proven = next((version for version in usable if version.good), None)
     # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
     is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
-    if usable and not is_redeployed and _nobody_can_try(target, context.swarm):
-        proven = usable[0]
+    awaits_deploy = partly_proved in usable or _nobody_can_try(target, context.swarm)
+    if usable and awaits_deploy and not is_redeployed:
+        proven = usable[0]  # only a deploy starts the tasks that can prove it, and from the alias
     if urgent:
         return _best_available(proven, usable, target, context) or held
     if proven is None:

@@ -5,7 +5,7 @@ Labels, ``status`` and the status in Vault all use these rules, so that they agr
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.secret_version import SecretVersion
@@ -112,17 +112,26 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
     return True
 
 
-def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> list[str]:
+def untried_by(
+    version: SecretVersion,
+    secret: DesiredSecret,
+    swarm: SwarmView,
+    *,
+    undecided: Collection[str] = (),
+) -> list[str]:
     """Return the names of the services that take a file of a version which no task has run.
 
     A skipped service vouches only for the files that it kept. The files of a leased credential are
     one login, so any of them proves it.
+
+    Args:
+        undecided: Ids of the services whose tasks do not count yet.
     """
-    takes: dict[str, set[str]] = {}
+    takes = _files_of_jobs(version, swarm)
     tried = _proved_earlier(version, swarm)
     for service, files in _services_with_files(version, swarm):
         takes[service.name] = files
-        if has_run_on(service, version, swarm):
+        if service.id not in undecided and has_run_on(service, version, swarm):
             tried |= takes[service.name]
     for mapping in secret.services:
         if mapping.service not in swarm.service_by_name:
@@ -131,6 +140,16 @@ def untried_by(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) 
     if version.leased and tried:
         return []
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
+
+
+def _files_of_jobs(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
+    """Return the files that each job takes of any version, since a rollout waits for no job."""
+    takes: dict[str, set[str]] = {}
+    for other in swarm.mirrors_of(version.instance, version.secret):
+        for service in swarm.services_by_secret.get(other.id, ()):
+            if service.exits:
+                takes[service.name] = {ref.file for ref in service.references_to([other.id])}
+    return takes
 
 
 def _proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:

@@ -1,0 +1,97 @@
+"""Decides how far the services of a secret have proved its newest version (I16)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.failing import fails_after_all
+from bridge.decide.versions.target import Target
+from bridge.decide.versions.use import has_run_on, untried_by
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def proved_version(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> SecretVersion | None:
+    """Return the newest version once all services but jobs are done, and each file has run."""
+    newest = _newest_candidate(target, context)
+    if newest is None:
+        return None
+    if not all(rollout.reruns or _is_done(rollout, newest) for rollout in rollouts):
+        return None
+    if _is_proved(newest, rollouts) and not _has_untried_file(newest, target, rollouts, context):
+        return newest
+    return None
+
+
+def partly_proved_version(
+    target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> SecretVersion | None:
+    """Return the newest version if all servers have baked on it, and yet a file is untried.
+
+    Only jobs, or services that are scaled to 0, take that file, and no rollout starts their tasks.
+    """
+    newest = _newest_candidate(target, context)
+    if newest is None:
+        return None
+    for rollout in rollouts:
+        service = rollout.service
+        if service.exits or not service.desired_tasks:
+            continue
+        # The update that takes a server off the alias opens its record again.
+        has_baked = newest.has_baked(service.id) or _is_done(rollout, newest)
+        if not has_baked or fails_after_all(service, newest, context.swarm, context.now):
+            return None
+    return newest if _has_untried_file(newest, target, rollouts, context) else None
+
+
+def _newest_candidate(target: Target, context: Context) -> SecretVersion | None:
+    if not target.mirrors or context.swarm.blind:
+        return None
+    newest = target.mirrors[0]
+    if newest.good or newest.quarantined or newest.id in target.ended:
+        return None
+    return newest
+
+
+def _has_untried_file(
+    version: SecretVersion, target: Target, rollouts: Sequence[ServiceRollout], context: Context
+) -> bool:
+    undecided = set()
+    for rollout in rollouts:
+        is_unproven_job = rollout.reruns and not _job_has_proved(rollout, version)
+        if is_unproven_job and not version.has_baked(rollout.service.id):
+            undecided.add(rollout.service.id)  # its task may have started, and be about to fail
+    return bool(untried_by(version, target.secret, context.swarm, undecided=undecided))
+
+
+def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bool:
+    """Return whether a server has run a version; a job counts only where there is no server."""
+    servers = [rollout for rollout in rollouts if not rollout.reruns]
+    if servers:
+        return any(has_run_on(server.service, version, server.context.swarm) for server in servers)
+    return any(_job_has_proved(rollout, version) for rollout in rollouts)
+
+
+def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    if version.leased or version.id not in rollout.service.secret_ids:
+        return False
+    tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
+    return any(task.state == "complete" or (task.running and rollout.baked) for task in tasks)
+
+
+def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a service has baked on a version, and has not failed on it since.
+
+    After such a failure, marking the version good would revoke the service's rollback target.
+    """
+    service, context = rollout.service, rollout.context
+    binding = rollout.bindings[version.secret]
+    ids = {ref.secret_id for ref in binding.files.references}
+    sent_back = binding.on_alias and version.rolled(service.id)  # by a deploy: its proof stands
+    if (ids != {version.id} and not sent_back) or version.is_rolling_to(service.id):
+        return False
+    baked = version.rolled(service.id) or rollout.baked
+    return baked and not fails_after_all(service, version, context.swarm, context.now)
