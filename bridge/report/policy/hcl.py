@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -17,6 +18,9 @@ MAX_POLICY_BYTES = 1024 * 1024 - 4096
 
 _COMMENT_COLUMN = 120
 """Comments are aligned up to this column, so that one long path does not pad every line."""
+
+_TOKEN = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S')
+"""A string, a comment or any other character of HCL."""
 
 
 class NoPolicy(BridgeError):
@@ -80,12 +84,19 @@ class VaultWrite:
     def differing(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the fields that have another value in Vault."""
         return tuple(
-            key for key, value in self.fields if not _equals_stored(value, stored.get(key))
+            key for key, value in self.fields if not _equals_stored(key, value, stored.get(key))
         )
 
 
-def _equals_stored(wanted: str, stored: object) -> bool:
+def _tokens(hcl: str) -> list[str]:
+    """Return a policy's strings and other characters, without comments and white space."""
+    return [token for token in _TOKEN.findall(hcl) if not token.startswith("#")]
+
+
+def _equals_stored(key: str, wanted: str, stored: object) -> bool:
     """Return whether Vault has the written value; it may store a list, number or boolean."""
+    if key == "policy" and isinstance(stored, str):
+        return _tokens(wanted) == _tokens(stored)  # another release may have worded the comments
     if isinstance(stored, bool):
         return wanted == str(stored).lower()
     if isinstance(stored, list):

@@ -34,6 +34,14 @@ def test_differing_names_the_fields_that_vault_has_otherwise() -> None:
     assert WRITE.differing({}) == ("token_policies", "token_ttl", "orphan")
 
 
+def test_policy_differs_by_its_rules_and_not_by_its_comments() -> None:
+    rule = 'path "secret/data/a#b" { capabilities = ["read"] }'
+    write = VaultWrite.of("sys/policies/acl/p", policy=f"# New header.\n{rule}  # new words\n")
+    assert write.differing({"policy": f'# Old "header.\n{rule}    # old words\n'}) == ()
+    for other in (rule.replace("#b", "#c"), rule.replace("read", "list"), f"# {rule}", rule * 2):
+        assert write.differing({"policy": other}) == ("policy",)
+
+
 class _Admin(Admin):
     def __init__(self) -> None:
         self.ended: list[str] = []
