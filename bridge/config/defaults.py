@@ -17,7 +17,7 @@ from bridge.sources.validation import mapping
 
 
 class DefaultFile(Model):
-    """Owner and mode of files that do not name their own."""
+    """Owner and mode of files that do not set their own."""
 
     uid: Digits | None = None
     """Owner, as digits in quotes."""
@@ -31,8 +31,8 @@ class Defaults(Model):
     """Defaults for all secrets; a secret's own keys override them one by one."""
 
     service: DefaultFile | None = None
-    """The files of all services that are listed below a secret. Absent: each stays as the service
-    has it."""
+    """Owner and mode for the files of all listed services. Without it, existing files keep theirs.
+    """
     lease: Lease | None = None
     """`lease` of all secrets from `database` and `static`."""
     alias: bool = False

@@ -57,6 +57,11 @@ def _field_docstrings() -> dict[tuple[str, str], str]:
                 ):
                     docstring = inspect.cleandoc(str(text.value.value))
                     docstrings[class_def.name, field.target.id] = docstring
+    for model in models:  # a base comes before its subclasses
+        for base in model.__bases__:
+            for name in getattr(base, "model_fields", ()):
+                if inherited := docstrings.get((base.__name__, name)):
+                    docstrings.setdefault((model.__name__, name), inherited)
     return docstrings
 
 

@@ -44,24 +44,24 @@ from bridge.sources.validation import Mistakes, mapping
 
 
 class Status(Model):
-    """Where the bridge writes the outcome of each rotation, for people who have only Vault."""
+    """Where the bridge writes the outcome of each rotation, for users without access to Docker."""
 
     mount: VaultPath = "secret"
     """Mount of a KV v2 engine."""
     prefix: VaultPath = "bridge-status"
-    """Folder below the mount that holds nothing else. Give all instances the same one."""
+    """Folder below the mount, used for nothing else. Give all instances the same one."""
     annotate: bool = False
     """Also write a summary to each KV source, as the custom metadata `vault-bridge.INSTANCE`. The
     `patch` capability for this lets the bridge change other custom metadata of those paths too."""
 
 
 class Requests(Model):
-    """Where people who have only Vault write `approve`, `pause`, `resume` and `retry`."""
+    """Where users without access to Docker write `approve`, `pause`, `resume` and `retry`."""
 
     mount: VaultPath = "secret"
     """Mount of a KV v2 engine."""
     prefix: VaultPath = "bridge-requests"
-    """Folder below the mount that holds nothing else. Each instance reads `PREFIX/INSTANCE`."""
+    """Folder below the mount, used for nothing else. Each instance reads `PREFIX/INSTANCE`."""
 
 
 _OWN_FOLDERS: tuple[tuple[str, type[Status | Requests], str], ...] = (
@@ -126,7 +126,7 @@ def own_paths(
 
 
 class AuthToken(Model):
-    """A token that somebody else keeps fresh in a file."""
+    """A token in a file that another program, such as Vault Agent, keeps up to date."""
 
     method: Literal["token"]
     """`token`"""
@@ -149,8 +149,9 @@ class AuthAppRole(Model):
     secret_id_file: Text
     """File with the secret id; read again at each login."""
     secret_id_wrapped: bool = False
-    """The file holds a response-wrapping token of the secret id. It can be opened once, so it
-    serves a single start of the bridge: for a first hand-over, not for a service that restarts."""
+    """The file holds a response-wrapping token of the secret id. That can be unwrapped only once,
+    so it works for a single start of the bridge. Do not use it for a service that restarts.
+    """
     secret_id_ttl: Duration = 2764800.0
     """Lifetime of new secret ids, which `policy --commands` and `init` write to the role. With
     `0s` they do not expire."""
@@ -170,7 +171,7 @@ class AuthJwt(Model):
     method: Literal["jwt"]
     """`jwt`"""
     role: Text | None = None
-    """Role to log in as. Absent: the name of `vault.policy`."""
+    """Role to log in as. Default: the value of `vault.policy`."""
     jwt_file: Text
     """File with the JWT; read again at each login."""
     mount: AuthMount = "jwt"
@@ -187,7 +188,7 @@ class AuthCert(Model):
     method: Literal["cert"]
     """`cert`"""
     role: Text | None = None
-    """Role to log in as. Absent: the name of `vault.policy`."""
+    """Role to log in as. Default: the value of `vault.policy`."""
     cert_file: Text
     """PEM file with the client certificate."""
     key_file: Text
@@ -205,7 +206,7 @@ class Custody(Model):
     """The tokens that hold the leases of each generation."""
 
     token_role: Role | None = None
-    """Token role that custody tokens are made with. Absent: the name of `vault.policy`."""
+    """Token role with which custody tokens are created. Default: the value of `vault.policy`."""
     provisional_ttl: Duration = 600.0
     """Lifetime of a custody token until the swarm has stored its accessor."""
 
@@ -217,10 +218,11 @@ class Vault(Model):
     """`http(s)://host:port` without a path, or `unix:///path`; or `$VAULT_ADDR`, else
     `$VAULT_AGENT_ADDR`."""
     ui_address: Address | None = None
-    """Address of Vault's own user interface for people, such as `https://vault.example.net`: the
-    status page links to it. Absent: no links."""
+    """Address of Vault's web UI, such as `https://vault.example.net`. If it is set, the status page
+    links to it.
+    """
     namespace: VaultPath | None = None
-    """Namespace of everything that is read and of the login; or `$VAULT_NAMESPACE`."""
+    """Vault namespace for the login and for all paths; or `$VAULT_NAMESPACE`."""
     ca_file: Text | None = None
     """PEM file of a private CA, or a folder of them; or `$VAULT_CACERT`, else `$VAULT_CAPATH`."""
     cert_file: Text | None = None
@@ -229,7 +231,9 @@ class Vault(Model):
     key_file: Text | None = None
     """PEM file with its key; or `$VAULT_CLIENT_KEY`."""
     tls_server_name: ServerName | None = None
-    """Name to send and to verify instead of the address's host; or `$VAULT_TLS_SERVER_NAME`."""
+    """Host name for SNI and certificate verification, if it differs from that in `address`; or
+    `$VAULT_TLS_SERVER_NAME`.
+    """
     proxy: ProxyUrl | None = None
     """Outbound HTTP proxy, as in `http://proxy.example.net:3128`; or `$VAULT_PROXY_ADDR`, else
     `$VAULT_HTTP_PROXY`. The address of a `vault proxy` belongs in `address`."""
@@ -240,31 +244,37 @@ class Vault(Model):
     """How to log in."""
     policy: Policy | None = None
     """Name of the bridge's policy and AppRole in Vault, as `vault-bridge policy` and `init` write
-    them; the names of the other policies begin with it. Absent: `swarm-bridge`, or
-    `swarm-bridge-INSTANCE` with an `instance` of its own."""
+    them; the names of the other policies begin with it. Default: `swarm-bridge`, or
+    `swarm-bridge-INSTANCE` if `instance` is set.
+    """
     custody: Custody | None = None
     """For leased credentials: the tokens that hold their leases. `{}` is enough."""
     status: Status | None = None
-    """Write the outcome of each rotation to Vault, for `vault kv get` and `vault-bridge wait`. `{}`
-    is enough. Absent: off."""
+    """Write the outcome of each rotation to Vault, for `vault kv get` and `vault-bridge wait`. Off
+    by default; `{}` turns it on.
+    """
     requests: Requests | None = None
-    """Carry out `approve`, `pause`, `resume` and `retry` that are written to Vault. `{}` is enough.
-    Absent: off."""
+    """Accept `approve`, `pause`, `resume` and `retry` requests that are written to Vault. Off by
+    default; `{}` turns it on.
+    """
     max_rps: Annotated[float, Field(gt=0, strict=False)] = 50.0
-    """Ceiling on requests per second to Vault."""
+    """Maximum number of requests per second to Vault."""
     max_connections: Count = 4
-    """Most connections that watch Vault at the same time."""
+    """Maximum number of parallel connections for polling Vault."""
 
 
 class Docker(Model):
-    """Where the swarm manager's engine is."""
+    """How to connect to the Docker engine of a swarm manager."""
 
     host: DockerHost = "unix:///var/run/docker.sock"
-    """`unix://`, `tcp://`, or `ssh://user@host` by the ssh client's keys. Absent: the engine of the
-    `docker` command, by `$DOCKER_HOST`, `$DOCKER_CONTEXT` or the current context, with its TLS
-    files. `tcp://` without a port means 2376 with TLS and 2375 without."""
+    """`unix://`, `tcp://`, or `ssh://user@host`, which uses the ssh client's keys. Default: the
+    engine and TLS files that the `docker` command would use, from `$DOCKER_HOST`, `$DOCKER_CONTEXT`
+    or the current context. `tcp://` without a port means 2376 with TLS and 2375 without.
+    """
     plaintext: bool = False
-    """Connect to a `tcp://` host without TLS. Whoever reaches its port is as good as root there."""
+    """Connect to a `tcp://` host without TLS. Anyone who can reach that port has root access to the
+    host.
+    """
     ca_file: Text | None = None
     """PEM file of the CA of a `tcp://` host."""
     cert_file: Text | None = None
@@ -283,19 +293,21 @@ class Trigger(Model):
 
 
 class Poll(Model):
-    """How often Vault is looked at."""
+    """How often Vault is checked for changes."""
 
     interval: PollInterval = AUTO
-    """Time from one request for a path of Vault to the next; longer while Vault is down. `auto`:
-    between 1s and 30s, aiming at 2 requests a second in all, and shorter for a path that has just
-    changed."""
+    """How often each Vault path is checked; less often while Vault is down. `auto` chooses between
+    1s and 30s, for about 2 requests a second in total, and checks a path more often just after it
+    has changed.
+    """
     trigger: Trigger | None = None
-    """A path that is read each second. A write there makes the bridge read at once the paths in its
-    field `paths`, or all paths if it names none."""
+    """A path that the bridge reads every second. A write to it starts a poll of the paths listed in
+    its field `paths`, or of all paths if it lists none.
+    """
 
 
 class Window(Model):
-    """When rolls may begin."""
+    """A time window in which rollouts may start."""
 
     allow: Text
     """Days and times, as in `Mon-Fri 22:00-04:00`."""
@@ -304,57 +316,62 @@ class Window(Model):
 
 
 class Rollout(Model):
-    """How carefully services are rolled."""
+    """How services are updated to a new version."""
 
     max_in_flight: InFlight = 1
-    """Most services that roll at the same time: those that have not converged yet. Or a part of the
-    services whose secrets are being rolled out, as in `25%`, and at least one. The next one
-    does not wait for `bake`: use `canary` or `waves` for that."""
+    """How many services are updated at the same time. A percentage such as `25%` refers to the
+    services whose secrets are being rolled out, and means at least one. The next service starts
+    once one has converged, without waiting for `bake`: use `canary` or `waves` for that.
+    """
     settle: Duration = 0.0
-    """Quiet time after a change, so that changes that come together roll once."""
+    """How long to wait for further changes, so that they are rolled out in one update."""
     settle_max: Duration = 300.0
-    """Longest time for which `settle` may hold a change."""
+    """The longest delay that `settle` may cause."""
     bake: Duration = 30.0
     """How long every task must stay up on a version before it counts as good; never less than the
     service's own `monitor`."""
     timeout: Interval = 600.0
-    """A roll fails after this time without any new good task."""
+    """A rollout fails after this long without another task running on the new version."""
     on_failure: Literal["service", "all"] = "service"
     """Whether a version that failed is set aside for the failing service, or for all."""
     on_drift: Literal["repair", "hold"] = "repair"
-    """Whether a service that somebody moved away from its version is moved back, or held until the
-    next version or `retry`."""
+    """What happens if somebody gives a service another version. `repair` changes it back. `hold`
+    leaves it until the next version or `retry`.
+    """
     on_unchanged: Literal["roll", "skip"] = "roll"
     """Whether a service is restarted for a new KV version that changes none of its files."""
     on_finished_job: OnFinishedJob = "hold"
     """An update would run a finished job again. `hold` leaves it on its version, which stays in
     use. `scale_to_zero` updates it and sets its count to 0, so that it runs at the next deploy."""
     services: dict[ServicePattern, ServiceKeys] = {}
-    """`kind` and `on_finished_job` of services that no secret lists, by their names or patterns;
-    the first one that has a key counts."""
+    """`kind` and `on_finished_job` for services that no secret lists, by service name or pattern.
+    For each key, the first match applies.
+    """
     canary: list[ServicePattern] = []
     """Services that get a new version first, by name or pattern, as in `shop_*`. The others follow
     once the version is good there."""
     waves: list[list[ServicePattern]] = []
-    """Lists of services, after the canaries: each begins once the version is good for the one
-    before. Unlisted services come last."""
+    """Lists of services that follow the canaries. Each wave starts once the version is good on the
+    previous one. Unlisted services come last.
+    """
     windows: list[Window] = []
-    """Times at which rolls may begin and new generations are made; without any, always."""
+    """Times at which rollouts may start and new generations are issued. Default: any time."""
 
 
 class Limits(Model):
-    """How much a plan may touch without `approve`."""
+    """Limits above which a plan needs `approve`."""
 
     max_services: Count
-    """A plan that touches more services waits for `approve`."""
+    """A plan that updates more services than this waits for `approve`."""
 
 
 class Retain(Model):
-    """How many old versions stay."""
+    """How many old versions are kept."""
 
     versions: Count = 2
-    """Newest versions of each name that are kept, the current one included; and as many of those
-    that are not set aside."""
+    """How many of each secret's newest versions are kept, including the current one. The same
+    number of versions that are not set aside is kept too.
+    """
     min_age: Duration = 86400.0
     """No version is removed before its Docker secret is this old."""
 
@@ -363,8 +380,9 @@ class Http(Model):
     """What is served over HTTP: `/` (the page), `/livez`, `/readyz`, `/metrics`, `/status.json`."""
 
     listen: Listen
-    """Address to listen on. `:9180` is for this machine, or this container, alone;
-    `0.0.0.0:9180` or `[::]:9180` is for all of its networks."""
+    """Address to listen on. `:9180` listens on localhost only; `0.0.0.0:9180` or `[::]:9180`
+    listens on all interfaces.
+    """
     cert_file: Text | None = None
     """PEM file with a certificate and its chain, for TLS; read again when it changes."""
     key_file: Text | None = None
@@ -378,27 +396,32 @@ class Notify(Model):
     """Who is notified of what; each entry is one receiver."""
 
     url_file: Text
-    """File with the receiver's URL in Apprise's form (`slack://`, `mailtos://`, `jsons://`, ...),
-    which also sets the format. It is a credential: the bridge reads it for each message, and shows
-    it nowhere."""
+    """File with the receiver's Apprise URL (`slack://`, `mailtos://`, `jsons://`, ...), which also
+    sets the format. The URL is a credential, so the bridge never shows it. The file is read for
+    each message.
+    """
     events: list[
         Literal["failed", "held", "lease_danger", "overdue", "stale_deploy", "recovered", "rotated"]
     ] = []
-    """Which events are sent; all, without any."""
+    """The events to send. Default: all."""
     held_after: Duration = 600.0
-    """How long a hold lasts before it is sent. A problem that exists when this bridge begins to
-    lead is sent once it has lasted as long from then on."""
+    """How long a hold must last before it is reported. For a problem that already exists when this
+    bridge becomes the leader, the time counts from then.
+    """
     min_interval: Duration = 300.0
-    """Shortest time between two messages of one event with one cause; the second one has all that
-    came meanwhile."""
+    """Minimum time between two messages with the same event and cause. The second message includes
+    everything that happened in between.
+    """
     secrets: list[Text] = []
-    """Patterns of the secrets' names, such as `shop_*`; without any, all."""
+    """Patterns of the secrets to report on, such as `shop_*`. Default: all."""
     schemes: list[Scheme] = []
-    """Schemes that the URL may have, such as `slack`; without any, those of common network
-    services, and none that acts on the machine itself."""
+    """Allowed URL schemes, such as `slack`. Default: those of common network services, but none
+    that acts on the local machine.
+    """
     hosts: list[Text] = []
-    """Patterns of hosts that the URL may name, such as `*.example.net`; without any, all but
-    link-local ones. The URL of a service with a fixed host, such as Slack, names none."""
+    """Patterns of allowed hosts, such as `*.example.net`. Default: all but link-local addresses.
+    The URL of a service with a fixed host, such as Slack, contains no host.
+    """
 
 
 class AuditTransit(Model):
@@ -411,16 +434,20 @@ class AuditTransit(Model):
     every: Count = 100
     """Number of records after which Vault signs the chain."""
     interval: Interval = 3600.0
-    """Time after which Vault signs it at the latest."""
+    """Maximum time before new records are signed."""
 
 
 class Audit(Model):
-    """Evidence for auditors: a chained record of each act, in the log and in a file."""
+    """Evidence for auditors: a hash-chained record of each action, in the log and in a file."""
 
     file: Text | None = None
-    """File that records are appended to, each synced before the next act; absent: only the log."""
+    """File that records are appended to. Each is synced to disk before the next action. Without a
+    file, records go only to the log.
+    """
     on_failure: Literal["warn", "hold"] = "warn"
-    """When a record cannot be written: rotations go on, or nothing begins until it can."""
+    """What happens while records cannot be written. With `warn`, rotations continue. With `hold`,
+    no new one starts.
+    """
     transit: AuditTransit | None = None
     """The key that signs the chain, so that nobody can rewrite it unnoticed."""
 
@@ -429,40 +456,45 @@ class Document(Model):
     """The whole file."""
 
     include: list[Text] = []
-    """Further files with `secrets` and `trees`, as patterns such as `conf.d/*.yaml`; relative ones
-    begin at this file's folder."""
+    """More files with `secrets` and `trees`, as patterns such as `conf.d/*.yaml`. A relative
+    pattern starts at this file's folder.
+    """
     instance: Instance = "default"
-    """Name of this bridge; two bridges of different names never touch each other's secrets.
-    Keep it: under another name the bridge renews none of the leases that it has."""
+    """Name of this bridge. Bridges with different names never touch each other's secrets. Do not
+    change it later: the bridge would stop renewing its existing leases.
+    """
     vault: Vault
     """Where Vault is and how to log in."""
     docker: Docker = Field(default_factory=Docker)
-    """Where the swarm manager's engine is."""
+    """How to connect to the Docker engine of a swarm manager."""
     poll: Poll = Field(default_factory=Poll)
-    """How often Vault is looked at."""
+    """How often Vault is checked for changes."""
     rollout: Rollout = Field(default_factory=Rollout)
-    """How carefully services are rolled."""
+    """How services are updated to a new version."""
     verify: dict[ServicePattern, Verify] = {}
-    """What services must do on a new version, by their names or patterns; the first one counts."""
+    """Checks that services must pass on a new version, by service name or pattern. The first match
+    applies.
+    """
     limits: Limits | None = None
-    """How much a plan may touch without `approve`."""
+    """Limits above which a plan needs `approve`."""
     retain: Retain = Field(default_factory=Retain)
-    """How many old versions stay."""
+    """How many old versions are kept."""
     max_age: MaxAge | None = None
-    """`max_age` of each secret without one of its own. Absent: `never`."""
+    """The `max_age` of secrets that do not set their own. Default: `never`."""
     discovery: Discovery | None = None
     """Which services may ask for a secret by label."""
     http: Http | None = None
-    """The HTTP server; off if absent."""
+    """The HTTP server for the status page and metrics. Off by default."""
     audit: Audit | None = None
-    """Evidence for auditors; absent: none is kept."""
+    """Evidence for auditors. Off by default."""
     notify: list[Notify] = []
     """Who is notified of what."""
     defaults: Defaults = Field(default_factory=Defaults)
-    """What the secrets below, and those of included files, have in common."""
+    """Defaults for all secrets, including those of included files."""
     secrets: dict[Name, Secret] = {}
-    """Each secret by its name of up to 52 characters: `db_password` becomes `db_password_v1`,
-    `db_password_v2`, ..."""
+    """The secrets, by name. A name has up to 52 characters. `db_password` becomes `db_password_v1`,
+    `db_password_v2`, ...
+    """
     trees: list[Tree] = []
     """Many secrets below one prefix."""
 

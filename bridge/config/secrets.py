@@ -38,40 +38,46 @@ from bridge.sources.validation import Mistakes, mapping
 
 
 class Verify(Model):
-    """What a service must do on a new version before that is good there. One of `http` and `exec`.
+    """A check that a service must pass before a new version counts as good on it.
 
-    The bridge does it from where it runs, once the tasks have stayed up for `rollout.bake`.
+    Set either `http` or `exec`. The bridge runs the check from its own container or host, once the
+    tasks have stayed up for `rollout.bake`.
     """
 
     http: ProbeUrl | None = None
     """URL to request; `{service}` in it is the service's name, as in `http://{service}:8080/healthz`."""
     expect: Annotated[int, Field(ge=100, le=599)] | None = None
-    """Status that it has to answer; 200 by default. Redirects are not followed."""
+    """Expected HTTP status; 200 by default. Redirects are not followed."""
     ca_file: Text | None = None
     """PEM file of a private CA for an `https` URL."""
     exec: Annotated[list[Text], Field(min_length=1)] | None = None
-    """Program and arguments, run without a shell; it has to exit with 0. `{service}` as above."""
+    """Program and arguments, run without a shell; it must exit with 0. `{service}` is replaced by
+    the service's name.
+    """
     interval: Interval = 5.0
-    """Time from one try to the next."""
+    """Time between two attempts."""
     timeout: Interval = 10.0
-    """Longest time for one try."""
+    """Timeout of one attempt."""
     retries: Count = 3
-    """Failures in a row after which the roll has failed."""
+    """Number of consecutive failures after which the rollout fails."""
 
 
 class Login(Model):
-    """The database that each new credential has to log in to before any service has it."""
+    """The database at which each new credential is tested before a service gets it."""
 
     url: DatabaseUrl
-    """`postgresql://HOST:PORT/DATABASE`, or `mysql://HOST:PORT/DATABASE`, also for MariaDB. Vault
-    makes the user."""
+    """`postgresql://HOST:PORT/DATABASE`, or `mysql://HOST:PORT/DATABASE`, also for MariaDB. Leave
+    out user and password: they come from Vault.
+    """
     sslmode: Literal["disable", "prefer", "require", "verify-full"] | None = None
-    """How the login is encrypted, in libpq's words. Absent: `verify-full` with a `ca_file`, else
-    `prefer`."""
+    """TLS mode of the connection, as in libpq. Default: `verify-full` with a `ca_file`, else
+    `prefer`.
+    """
     ca_file: Text | None = None
     """PEM file of a private CA."""
     interval: Interval = 60.0
-    """Time between further logins with each valid credential; one that is refused is replaced."""
+    """How often each valid credential is tested again. One that the database refuses is replaced.
+    """
 
 
 def _expand_url(value: object) -> object:
@@ -133,7 +139,7 @@ MAX_FILES = 32
 
 
 class RotateOn(Model):
-    """A KV path whose new version asks for a new generation."""
+    """A KV path. Each write to it starts a rotation."""
 
     mount: VaultPath
     """Mount of the KV v2 engine."""
@@ -145,36 +151,40 @@ class Lease(Model):
     """When a leased credential is replaced and the former one revoked."""
 
     rotate_before: Percent | None = None
-    """Part of the lease's longest time that must be left when a new generation is made. Absent: a
-    third."""
+    """A new generation is issued when this share of the credential's maximum lifetime is left, as
+    in `25%`. Default: a third.
+    """
     rotate_every: Duration | None = None
     """Age at which a generation is replaced."""
     rotate_on: RotateOn | None = None
-    """A KV path; each new version there asks for a new generation."""
+    """A KV path. Each write to it starts a rotation."""
     grace: Duration = 30.0
     """How long the former credential stays valid once nothing uses it any more."""
     overlap_max: Duration = 86400.0
-    """How long tasks on nodes that are down keep the former credential alive."""
+    """How long the former credential stays valid for tasks on nodes that are down."""
 
 
 class Order(Model):
-    """The order of one secret's services, in place of `canary` and `waves` of the top."""
+    """The order of one secret's services, instead of the top-level `canary` and `waves`."""
 
     canary: list[ServicePattern] = []
     """Services that get a new version first."""
     waves: list[list[ServicePattern]] = []
-    """Lists of services that follow one after the other."""
+    """Lists of services that are updated one list after the other."""
 
 
 class Service(ServiceKeys):
     """The file in the containers of one service. Omitted fields stay as they are."""
 
     file: Text | None = None
-    """Which of the secret's `files` this is. Absent: all of them, each as `NAME_FILE` if new."""
+    """Which of the secret's `files` this is. Default: all of them, and a new one gets the target
+    `NAME_FILE`.
+    """
     target: Target | None = None
-    """A file name or a relative path below `/run/secrets`, or an absolute path. It says which file
-    is meant where the service has several; without it, the only one, or that of the secret's name.
-    A new file has the secret's name."""
+    """A file name or a relative path below `/run/secrets`, or an absolute path. If the service has
+    the secret under several targets, this selects one. Default: the service's only target for the
+    secret, or else the secret's name.
+    """
     uid: Digits | None = None
     """Owner, as digits in quotes. A new file has `"0"`."""
     gid: Digits | None = None
@@ -221,66 +231,81 @@ class File(Model):
     decode: Literal["base64", "base64url"] | None = None
     """As for a secret."""
     trailing_newline: Literal["keep", "strip", "add"] | None = None
-    """Absent: that of the secret."""
+    """Default: the secret's setting."""
     rotates: bool | None = None
-    """Whether the file counts for the secret's age, which is that of its oldest file. Absent: it
-    does, unless the last word of its `field`, or without one of its name, is `user`, `username`,
-    `host`, `port` or `ca`."""
+    """Whether the file counts for the secret's age, which is that of its oldest file. Default:
+    `true`, unless the last word of its `field` is `user`, `username`, `host`, `port` or `ca`.
+    Without a `field`, the file's name is used for this test.
+    """
     stack_keys: dict[Text, list[Text]] = {}
     """As for a secret."""
     adopt_names: list[Text] = []
     """The hand-made Docker secrets that this file replaces, as in `[site.crt]`."""
     alias: Alias | None = None
-    """As for a secret; `true` is the name `NAME_FILE`. Absent: as the secret's own `alias` says."""
+    """As for a secret; `true` uses the name `NAME_FILE`. Default: the secret's `alias`."""
 
 
 class Secret(Model):
     """One secret, besides where it comes from: see ``secret_model``."""
 
     lease: Lease | None = None
-    """For all but `kv`: when a new generation is made and the former one revoked."""
+    """When a new generation is issued and the former one revoked. Not for `kv`."""
     precheck: Precheckable | None = None
-    """For `database` and `static`: the database that each new credential has to log in to before a
-    service gets it, and every minute afterwards, as in `postgresql://db.example.net:5432/shop`."""
+    """For `database` and `static`: a database URL, as in `postgresql://db.example.net:5432/shop`.
+    The bridge tests each new credential by logging in there, before a service gets it and every
+    minute afterwards.
+    """
     format: Literal["raw", "json", "dotenv", "pkcs12"] | None = None
     """`raw` takes one field as it is and is the default; `json` and `dotenv` take all fields;
     `pkcs12` makes a keystore of a certificate from `pki`."""
     password_file: Text | None = None
     """For `pkcs12`: a file with the keystore's password, which is read for each certificate."""
     template: Text | None = None
-    """A jinja2 template in place of a format: every field by its name, or as `fields["tls.crt"]`;
-    `urlencode` for URLs, `b64encode` and `b64decode` for base64."""
+    """A Jinja2 template, instead of a format. Each field is a variable, and is also available as
+    `fields["tls.crt"]`. Use the filter `urlencode` for URLs, and `b64encode` or `b64decode` for
+    base64.
+    """
     decode: Literal["base64", "base64url"] | None = None
-    """The field holds base64 of the bytes that are meant, in the standard or in the url-safe
-    alphabet, padded or not; for the format `raw`."""
+    """Decode the field from standard or URL-safe base64, with or without padding. Only for the
+    format `raw`.
+    """
     trailing_newline: Literal["keep", "strip", "add"] | None = None
     """Newlines at the end of the content are kept (the default), stripped, or one is added."""
     template_driver: Literal["golang"] | None = None
     """Docker expands the content for each task, as with `docker secret create --template-driver`:
     `{{ env "NAME" }}`, `{{ secret "target" }}`, `{{ .Task.Slot }}`."""
     files: Annotated[dict[Name, File], Field(min_length=1, max_length=MAX_FILES)] | None = None
-    """Several files of each version, by name, in place of one. Each is a Docker secret
-    `NAME_FILE_vN`; they are rolled out, rolled back and pruned together."""
+    """Several files for each version, by name. Each is a Docker secret `NAME_FILE_vN`; they are
+    rolled out, rolled back and pruned together.
+    """
     services: dict[ServiceName, Services] = {}
-    """Services that get it, by their full names (`shop_api` where a stack deployed it); each with
-    its file, or with a list of files where it has the secret under several targets."""
+    """The services that get the secret, by full name, such as `shop_api` for `api` in the stack
+    `shop`. Each has one file, or a list of files for several targets.
+    """
     rollout: Order | None = None
-    """The order of its services, in place of `rollout.canary` and `rollout.waves` of the top."""
+    """The order of this secret's services. It overrides the top-level `rollout.canary` and
+    `rollout.waves`.
+    """
     max_age: MaxAge | None = None
-    """How old the content in use may become, counted from the earliest version known to have had
-    it: a version that repeats a value does not restart the age. With `json` or `dotenv`, a change
-    of any field does. The bridge reports older content as overdue for rotation, and neither rolls
-    nor holds anything for it. `never`: no limit. Absent: the `max_age` of the top."""
+    """The age at which the value in use is reported as overdue for rotation. The bridge only
+    reports it, and neither starts nor holds a rollout. A version that repeats a value does not
+    reset the age. With `json` or `dotenv`, a change of any field does. `never` sets no limit.
+    Default: the top-level `max_age`.
+    """
     alias: Alias | None = None
-    """`true` keeps a Docker secret `NAME` on the newest proven version, so that a stack file can
-    name it for good; a text gives it another name, as in `tls-key`. With `files`, each file gets
-    one. Absent: the `alias` of `defaults`, else none."""
+    """`true` keeps a Docker secret `NAME` on the newest proven version, so that a stack file never
+    has to change. A string sets another name, as in `tls-key`. With `files`, each file gets an
+    alias. Default: `defaults.alias`.
+    """
     stack_keys: dict[Text, list[Text]] = {}
-    """For `render`: the keys that stacks have for it below their `secrets`, where these are not its
-    name, as in `{blog: [token]}`. `config convert` writes this."""
+    """For `render`: this secret's keys under `secrets` in each stack file, if they differ from its
+    name, as in `{blog: [token]}`. `config convert` writes this.
+    """
     adopt_names: list[Text] = []
-    """Its hand-made Docker secrets that are not called `NAME` or `NAME_vN`, as in `[tls-key.7]`.
-    `adopt` takes them over, or a rollout replaces them. `config convert` writes this."""
+    """Existing hand-made Docker secrets of this secret that are not called `NAME` or `NAME_vN`, as
+    in `[tls-key.7]`. `adopt` takes them over, or a rollout replaces them. `config convert` writes
+    this.
+    """
 
 
 @cache
@@ -293,8 +318,8 @@ def secret_model(kinds: tuple[AnyKind, ...]) -> type[Secret]:
     origins = create_model("Origins", __base__=Model, **sources)
     keys = " and ".join((", ".join(f"`{kind.key}`" for kind in kinds[:-1]), f"`{kinds[-1].key}`"))
     doc = (
-        "One secret: where it comes from, what it looks like, and where it goes.\n\n"
-        f"Exactly one of {keys} says where it comes from."
+        "One secret: its source, its format, and the services that get it.\n\n"
+        f"Exactly one of {keys} sets the source."
     )
     # Fields are collected from the last base first, so the kinds' keys lead, as people write them.
     bases: Any = (Secret, origins)
@@ -339,9 +364,10 @@ class Discovery(Model):
     """Which services may ask for a secret by label."""
 
     allow_services: AllowServices
-    """Patterns of services' names, as in `shop_*`: these may ask for every secret of this bridge.
-    Or a mapping of such patterns to patterns of secrets' names, as in `shop_*: [shop_*, smtp]`:
-    then these may ask for those alone."""
+    """Patterns of service names, as in `shop_*`. Matching services may ask for any secret of this
+    bridge. To limit that, map each pattern to patterns of secret names, as in `shop_*: [shop_*,
+    smtp]`.
+    """
 
 
 def _validate_name_pattern(value: str) -> str:
@@ -354,22 +380,23 @@ def _validate_name_pattern(value: str) -> str:
 
 
 class Tree(Model):
-    """Many secrets: each path below one prefix is one, without a line of its own.
+    """A KV folder in which each path becomes a secret, without an entry under `secrets`.
 
     They go to the services that ask for them by label, or that refer to a version.
     """
 
     kv: KvTreeSection
-    """Where they are."""
+    """The KV folder."""
     name: Annotated[Text, AfterValidator(_validate_name_pattern)]
-    """Their names, as in `shop_{path}`. `{path}` stands for the path below the prefix, with `_` for
-    `/`."""
+    """The pattern for the secrets' names, as in `shop_{path}`. `{path}` stands for the path below
+    the prefix, with `_` for `/`.
+    """
     format: Literal["raw", "json", "dotenv"] | None = None
     """`raw` takes one `field` of each and is the default; `json` and `dotenv` take all fields."""
     field: Text | None = None
     """The one field to take, for the format `raw`."""
     template: Text | None = None
-    """A jinja2 template in place of a format, as for one secret."""
+    """A Jinja2 template instead of a format, as for one secret."""
     decode: Literal["base64", "base64url"] | None = None
     """As for one secret."""
     trailing_newline: Literal["keep", "strip", "add"] | None = None
@@ -384,7 +411,7 @@ class Tree(Model):
     mirror: Literal["used", "always"] = "used"
     """Whether a path is only mirrored once a service needs it, or always."""
     max_secrets: Count = 500
-    """Most paths that it may have. Where there are more, nothing new is mirrored."""
+    """Maximum number of paths. Above it, nothing new is mirrored."""
     max_age: MaxAge | None = None
     """As for one secret."""
     alias: bool | None = None

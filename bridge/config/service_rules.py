@@ -19,7 +19,8 @@ class ServiceKeys(Model):
 
     kind: Literal["server", "worker", "job"] | None = None
     """A `server` stays up. A `worker`, such as a timer, exits with 0 and is restarted. A `job` runs
-    to its end, and must not be run again. Absent: guessed from the service and its tasks."""
+    to its end, and must not be run again. Default: detected from the service and its tasks.
+    """
     on_finished_job: OnFinishedJob | None = None
     """Overrides `rollout.on_finished_job`."""
 

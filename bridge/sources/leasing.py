@@ -57,4 +57,4 @@ class LeasingKind(Kind[S, M]):
         method, data = source.request
         capability = "read" if method == "GET" else "update"
         api_path = f"{source.mount}/{source.place}"
-        return (Rule(api_path, (capability,), "make a credential", tuple(sorted(data))),)
+        return (Rule(api_path, (capability,), "issue a credential", tuple(sorted(data))),)

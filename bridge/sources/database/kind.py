@@ -67,7 +67,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
         api_path = f"{source.mount}/roles/{source.role}"
-        role_rule = Rule(api_path, ("read",), "see how long its credentials live")
+        role_rule = Rule(api_path, ("read",), "read the role's TTLs")
         return (role_rule, _tune_rule(source))
 
     def check(
@@ -104,7 +104,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
 
 
 def _tune_rule(source: DatabaseRole) -> Rule:
-    return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "see the mount's limit for leases")
+    return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "read the mount's maximum lease TTL")
 
 
 class _Limit(NamedTuple):

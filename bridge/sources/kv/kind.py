@@ -31,16 +31,16 @@ _NANO = 1_000_000_000
 
 
 class KvLeaseSection(Model):
-    """The lease that a KV version's fields name."""
+    """The fields of a KV version that identify its lease."""
 
     id_field: Text
     """Field with the lease's id."""
     accessor_field: Text
     """Field with the accessor of the token that owns the lease."""
     mount: VaultPath
-    """Mount of the database engine. No lease elsewhere is ever touched."""
+    """Mount of the database engine. The bridge touches no lease of another mount."""
     role: Role
-    """Role whose leases these are. No lease of another is ever touched."""
+    """Role that issues the credentials. The bridge touches no lease of another role."""
 
 
 class KvSection(Model):
@@ -53,7 +53,8 @@ class KvSection(Model):
     field: Text | None = None
     """The one field to take, for the format `raw`."""
     lease: KvLeaseSection | None = None
-    """Where a pipeline writes leased credentials into KV: the lease that each version holds."""
+    """For a path to which a pipeline writes leased credentials: how to find each version's lease.
+    """
 
 
 class Kv(Kind[KvPath, KvSection]):
@@ -134,8 +135,8 @@ class Kv(Kind[KvPath, KvSection]):
         """
         api_path = f"{folder.mount}/detailed-metadata/{folder.path}".rstrip("/") + "/"
         why = (
-            "optional, for OpenBao (inert on Vault): see which versions there are by one request;"
-            " it lists the metadata of every path in this folder"
+            "optional, for OpenBao (inert on Vault): poll the whole folder with one request;"
+            " this lists the metadata of every path in the folder"
         )
         return (Rule(api_path, ("list",), why),)
 
@@ -170,7 +171,7 @@ class Kv(Kind[KvPath, KvSection]):
         """Return the rules to watch a path, and to read it."""
         metadata, data = (f"{source.mount}/{part}/{source.path}" for part in ("metadata", "data"))
         return (
-            Rule(metadata, ("read",), "see which versions there are"),
+            Rule(metadata, ("read",), "check for new versions"),
             Rule(data, ("read",), "read a version once, to mirror it"),
         )
 
@@ -258,7 +259,8 @@ class KvTreeSection(Model):
     """Mount of the engine, as in `secret`."""
     prefix: VaultFolder
     """Folder below the mount, as in `apps/shop/`: each path in it, and in the folders below it, is
-    a secret. `/`: all of the mount."""
+    a secret. `/` means the whole mount.
+    """
 
 
 class KvTree(Kind[KvPrefix, KvTreeSection]):
@@ -283,13 +285,12 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
             for part in ("metadata", "data", "detailed-metadata")
         )
         return (
-            Rule(metadata, ("list", "read"), "see which paths and which versions there are"),
+            Rule(metadata, ("list", "read"), "check for new paths and versions"),
             Rule(data, ("read",), "read a version once, to mirror it"),
             Rule(
                 detailed,
                 ("list",),
-                "optional, for OpenBao (inert on Vault): see the versions of a folder by one"
-                " request",
+                "optional, for OpenBao (inert on Vault): poll a whole folder with one request",
             ),
         )
 

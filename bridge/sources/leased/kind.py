@@ -46,7 +46,7 @@ def _upper(value: object) -> object:
 
 
 class LeasedSection(Model):
-    """A path of any engine that answers with a lease."""
+    """A path of any secrets engine that issues leased credentials."""
 
     path: Annotated[VaultPath, AfterValidator(_validate_engine_path)]
     """The API path with its mount, as for `vault read`: `rabbitmq/creds/shop`."""
@@ -61,7 +61,7 @@ class LeasedSection(Model):
 class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
     """A leased source of which only the request is known, and not the fields of the answer."""
 
-    describes: ClassVar[str] = "A path of any engine that answers with a lease."
+    describes: ClassVar[str] = "A path of any secrets engine that issues leased credentials."
     noun: ClassVar[type[Source]] = LeasedPath
     section: ClassVar[type[Model]] = LeasedSection
 

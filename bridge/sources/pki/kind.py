@@ -73,9 +73,10 @@ class PkiSection(Model):
     ip_sans: list[Annotated[Text, AfterValidator(_validate_address)]] = Field(default=[])
     """IP addresses."""
     ttl: Interval | None = None
-    """How long each certificate is valid. Absent: as the role says."""
+    """How long each certificate is valid. Default: the role's TTL."""
     revoke: bool = False
-    """Whether a former certificate is revoked once no task has it; else it is left to expire."""
+    """Whether a former certificate is revoked once no task has it. Otherwise it is left to expire.
+    """
     uri_sans: list[Annotated[Text, AfterValidator(_validate_uri)]] = Field(default=[])
     """URIs, as in `spiffe://example.net/shop`."""
     exclude_cn_from_sans: bool = False
@@ -84,7 +85,7 @@ class PkiSection(Model):
     """`pkcs8` for `BEGIN PRIVATE KEY`, which Java needs. Vault's other two values both give PEM in
     the key's own format, such as `BEGIN RSA PRIVATE KEY`."""
     issuer_ref: Role | None = None
-    """Name or id of the issuer. Absent: the role's."""
+    """Name or id of the issuer. Default: the role's issuer."""
 
 
 class Pki(Kind[PkiRole, PkiSection]):

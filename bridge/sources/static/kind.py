@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class StaticSection(Model):
-    """Static roles of Vault's database engine, taken in turn."""
+    """Static roles of Vault's database engine, used alternately."""
 
     mount: VaultPath
     """Mount of the engine."""
@@ -52,7 +52,7 @@ class Static(Kind[StaticRoles, StaticSection]):
     password by rotating its role, once nothing uses it.
     """
 
-    describes: ClassVar[str] = "Static roles of the database engine, taken in turn."
+    describes: ClassVar[str] = "Static roles of the database engine, used alternately."
     noun: ClassVar[type[Source]] = StaticRoles
     section: ClassVar[type[Model]] = StaticSection
 
@@ -139,8 +139,8 @@ class Static(Kind[StaticRoles, StaticSection]):
             Rule(f"{source.mount}/{endpoint}/{role}", capabilities, why)
             for role in source.roles
             for endpoint, capabilities, why in (
-                ("static-roles", ("read",), "see when it was rotated"),
-                ("rotate-role", ("update",), "rotate it"),
+                ("static-roles", ("read",), "see when the role was last rotated"),
+                ("rotate-role", ("update",), "rotate the role's password"),
                 ("static-creds", ("read",), "read its password once, to mirror it"),
             )
         )
