@@ -1,4 +1,4 @@
-# The second file of `make demo`'s stack. It names the alias, and is the same at every deploy.
+# The second Compose file of `make demo`. It refers to the alias, so it never changes after a rotation.
 version: "3.8"
 
 services:

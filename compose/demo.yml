@@ -1,4 +1,4 @@
-# The stack of `make demo`: two services as people have them, without any secret yet.
+# The stack of `make demo`: two ordinary services, without secrets so far.
 version: "3.8"
 
 x-service: &service

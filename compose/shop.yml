@@ -1,5 +1,5 @@
-# A stack whose file names no version of its secret: it is a worked example of
-# docs/how-to/deploy-a-stack.md, and a test deploys it in the middle of rotations.
+# An example for docs/how-to/deploy-a-stack.md. The file names no version of its secret,
+# so you can deploy it at any time, even during a rotation.
 version: "3.8"
 
 services:
@@ -17,4 +17,4 @@ services:
 
 secrets:
   db_password:
-    external: true   # the alias; without one, `vault-bridge render` supplies the name in a second -c
+    external: true   # the alias; without one, `vault-bridge render` writes an override file

@@ -1,4 +1,4 @@
-# Shows that each alert fires when it should, and ends: promtool test rules config/alerts.test.yml
+# Tests that each alert fires and resolves: promtool test rules config/alerts.test.yml
 rule_files:
 - alerts.yml
 evaluation_interval: 1m
@@ -44,7 +44,7 @@ tests:
         job: bridge
         secret: db
       exp_annotations:
-        summary: Three credentials of db failed one after the other
+        summary: Three credentials of db failed in a row
         description: The bridge has stopped issuing credentials, and the credential in use will expire.
         runbook_url: docs/how-to/runbook.md#vaultbridgegenerationsfailed
   - eval_time: 6m
@@ -67,8 +67,8 @@ tests:
         secret: db
         reason: PathMissing
       exp_annotations:
-        summary: 'db is held for an hour: PathMissing'
-        description: Its newest version does not reach all of its services. Somebody has to act.
+        summary: 'db has been held for an hour: PathMissing'
+        description: The newest version has not reached all services, and an operator has to act.
         runbook_url: docs/how-to/runbook.md#vaultbridgesecretheld
   - eval_time: 72m
     alertname: VaultBridgeSecretHeld
@@ -101,7 +101,7 @@ tests:
         job: bridge
         secret: db
       exp_annotations:
-        summary: db is paused for a day
+        summary: db has been paused for a day
         description: Nothing rotates until an operator lifts the pause.
         runbook_url: docs/how-to/runbook.md#vaultbridgepaused
   - eval_time: 26h
@@ -171,7 +171,7 @@ tests:
         secret: db
       exp_annotations:
         summary: The newest credential of db expires within a minute
-        description: It should have been renewed long before. Leases of less than two minutes are always so.
+        description: It should have been renewed by now. Leases shorter than two minutes always trigger this alert.
         runbook_url: docs/how-to/runbook.md#vaultbridgeleaseendssoon
 - interval: 1m
   input_series:
@@ -243,8 +243,8 @@ tests:
         job: bridge
         instance: a
       exp_annotations:
-        summary: The bridge at a gets no answer of the swarm
-        description: It can neither lead nor take over.
+        summary: The bridge at a cannot reach the swarm
+        description: It cannot become or stay the leader.
         runbook_url: docs/how-to/runbook.md#vaultbridgeswarmaway
   - eval_time: 14m
     alertname: VaultBridgeSwarmAway
@@ -267,7 +267,7 @@ tests:
         job: bridge
         secret: db
       exp_annotations:
-        summary: The swarm is away, and the credential of db ends within an hour
+        summary: The swarm is unreachable, and the credential of db expires within an hour
         description: Renewals cannot extend it, and no bridge can replace it.
         runbook_url: docs/how-to/runbook.md#vaultbridgeoutagedeadline
   - eval_time: 14m
@@ -290,7 +290,7 @@ tests:
         severity: critical
         job: bridge
       exp_annotations:
-        summary: No bridge leads
+        summary: No bridge is the leader
         description: Nothing is rotated, and nobody renews the leases.
         runbook_url: docs/how-to/runbook.md#vaultbridgenobodyleads
   - eval_time: 11m
@@ -310,8 +310,8 @@ tests:
     - exp_labels:
         severity: critical
       exp_annotations:
-        summary: No bridge is scraped
-        description: None runs, or Prometheus reaches none. Nobody may be renewing the leases.
+        summary: Prometheus has no metrics from any bridge
+        description: Either no bridge is running, or Prometheus cannot reach one. Leases may expire.
         runbook_url: docs/how-to/runbook.md#vaultbridgegone
   - eval_time: 9m
     alertname: VaultBridgeGone
@@ -333,7 +333,7 @@ tests:
         instance: a
       exp_annotations:
         summary: No cycle of the bridge at a has finished for five minutes
-        description: A bridge that stands by runs cycles, too.
+        description: The process is stuck. Even a standby should finish cycles.
         runbook_url: docs/how-to/runbook.md#vaultbridgestuck
   - eval_time: 14m
     alertname: VaultBridgeStuck
@@ -354,8 +354,8 @@ tests:
         job: bridge
         instance: a
       exp_annotations:
-        summary: The bridge at a refused its configuration
-        description: The former one stays in force. A restart would fail.
+        summary: The bridge at a rejected its new configuration
+        description: The previous configuration stays in use. A restart would fail.
         runbook_url: docs/how-to/runbook.md#vaultbridgeconfigurationrefused
   - eval_time: 14m
     alertname: VaultBridgeConfigurationRefused
@@ -376,7 +376,7 @@ tests:
         job: bridge
       exp_annotations:
         summary: The bridge's own credential for Vault expires within a week
-        description: Without another one it can log in no more.
+        description: Replace it, or the bridge will be unable to log in.
         runbook_url: docs/how-to/runbook.md#vaultbridgecredentialends
   - eval_time: 13m
     alertname: VaultBridgeCredentialEnds
@@ -396,7 +396,7 @@ tests:
         severity: warning
         job: bridge
       exp_annotations:
-        summary: The evidence cannot be written
+        summary: Audit records cannot be written
         description: "Records wait in memory. With `audit.on_failure: hold` nothing is rotated meanwhile."
         runbook_url: docs/how-to/runbook.md#vaultbridgeauditunwritable
   - eval_time: 10m

@@ -1,7 +1,7 @@
-# Alerts for a bridge whose /metrics Prometheus scrapes (docs/how-to/monitor.md). All bridges of one
-# instance belong into one job, and another instance into another one: `job` tells them apart.
-# `runbook_url` is a page of this repository: put before it where you keep the documentation.
-# promtool test rules config/alerts.test.yml shows that each one fires, and ends.
+# Prometheus alerts for the bridge's /metrics. See docs/how-to/monitor.md.
+# Use one scrape job for each bridge instance, with all its replicas: the rules group by `job`.
+# Each `runbook_url` is a path in this repository. Prefix it with the URL of your copy of the docs.
+# Test the rules with: promtool test rules config/alerts.test.yml
 groups:
   - name: vault-bridge
     rules:
@@ -17,7 +17,7 @@ groups:
         expr: max by (job, secret) (vault_bridge_holds{reason="GenerationsFailed"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Three credentials of {{ $labels.secret }} failed one after the other"
+          summary: "Three credentials of {{ $labels.secret }} failed in a row"
           description: The bridge has stopped issuing credentials, and the credential in use will expire.
           runbook_url: docs/how-to/runbook.md#vaultbridgegenerationsfailed
       - alert: VaultBridgeSecretHeld
@@ -27,15 +27,15 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.secret }} is held for an hour: {{ $labels.reason }}"
-          description: Its newest version does not reach all of its services. Somebody has to act.
+          summary: "{{ $labels.secret }} has been held for an hour: {{ $labels.reason }}"
+          description: The newest version has not reached all services, and an operator has to act.
           runbook_url: docs/how-to/runbook.md#vaultbridgesecretheld
       - alert: VaultBridgePaused
         expr: max by (job, secret) (vault_bridge_secret_state{reason="Paused"}) > 0
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.secret }} is paused for a day"
+          summary: "{{ $labels.secret }} has been paused for a day"
           description: Nothing rotates until an operator lifts the pause.
           runbook_url: docs/how-to/runbook.md#vaultbridgepaused
       - alert: VaultBridgeRotationOverdue
@@ -63,7 +63,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The newest credential of {{ $labels.secret }} expires within a minute"
-          description: It should have been renewed long before. Leases of less than two minutes are always so.
+          description: It should have been renewed by now. Leases shorter than two minutes always trigger this alert.
           runbook_url: docs/how-to/runbook.md#vaultbridgeleaseendssoon
       - alert: VaultBridgeCustodyStuck
         expr: >-
@@ -90,8 +90,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The bridge at {{ $labels.instance }} gets no answer of the swarm"
-          description: It can neither lead nor take over.
+          summary: "The bridge at {{ $labels.instance }} cannot reach the swarm"
+          description: It cannot become or stay the leader.
           runbook_url: docs/how-to/runbook.md#vaultbridgeswarmaway
       - alert: VaultBridgeOutageDeadline
         expr: >-
@@ -100,7 +100,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The swarm is away, and the credential of {{ $labels.secret }} ends within an hour"
+          summary: "The swarm is unreachable, and the credential of {{ $labels.secret }} expires within an hour"
           description: Renewals cannot extend it, and no bridge can replace it.
           runbook_url: docs/how-to/runbook.md#vaultbridgeoutagedeadline
       - alert: VaultBridgeNobodyLeads
@@ -108,7 +108,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No bridge leads
+          summary: No bridge is the leader
           description: Nothing is rotated, and nobody renews the leases.
           runbook_url: docs/how-to/runbook.md#vaultbridgenobodyleads
       - alert: VaultBridgeGone
@@ -116,36 +116,36 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No bridge is scraped
-          description: None runs, or Prometheus reaches none. Nobody may be renewing the leases.
+          summary: Prometheus has no metrics from any bridge
+          description: Either no bridge is running, or Prometheus cannot reach one. Leases may expire.
           runbook_url: docs/how-to/runbook.md#vaultbridgegone
       - alert: VaultBridgeStuck
         expr: time() - vault_bridge_last_cycle_timestamp_seconds > 300
         labels: {severity: critical}
         annotations:
           summary: "No cycle of the bridge at {{ $labels.instance }} has finished for five minutes"
-          description: A bridge that stands by runs cycles, too.
+          description: The process is stuck. Even a standby should finish cycles.
           runbook_url: docs/how-to/runbook.md#vaultbridgestuck
       - alert: VaultBridgeConfigurationRefused
         expr: vault_bridge_config_last_reload_successful == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The bridge at {{ $labels.instance }} refused its configuration"
-          description: The former one stays in force. A restart would fail.
+          summary: "The bridge at {{ $labels.instance }} rejected its new configuration"
+          description: The previous configuration stays in use. A restart would fail.
           runbook_url: docs/how-to/runbook.md#vaultbridgeconfigurationrefused
       - alert: VaultBridgeCredentialEnds
         expr: min by (job) (vault_bridge_credential_expires_timestamp_seconds) - time() < 7 * 86400
         labels: {severity: warning}
         annotations:
           summary: The bridge's own credential for Vault expires within a week
-          description: Without another one it can log in no more.
+          description: Replace it, or the bridge will be unable to log in.
           runbook_url: docs/how-to/runbook.md#vaultbridgecredentialends
       - alert: VaultBridgeAuditUnwritable
         expr: min by (job) (vault_bridge_audit_writable) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The evidence cannot be written
+          summary: Audit records cannot be written
           description: "Records wait in memory. With `audit.on_failure: hold` nothing is rotated meanwhile."
           runbook_url: docs/how-to/runbook.md#vaultbridgeauditunwritable

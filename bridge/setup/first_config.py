@@ -129,23 +129,23 @@ def scalar(text: str) -> str:
 
 
 _HEAD = """\
-# The configuration of vault-swarm-bridge, begun by `vault-bridge init`. No credential is in it.
-# Keys behind a # show their defaults; all keys are in docs/reference/configuration.md.
-# `vault-bridge check` says what is wrong, `vault-bridge plan` what would be done.
+# Configuration of vault-swarm-bridge, written by `vault-bridge init`. It holds no credentials.
+# Commented-out keys show their defaults. All keys: docs/reference/configuration.md
+# Run `vault-bridge check` to find problems, and `vault-bridge plan` to preview changes.
 """
 
 _REST = """\
 rollout:
-  on_unchanged: skip        # no restart for an unchanged file; the default is roll
-  on_finished_job: scale_to_zero   # a finished job, such as a migration, gets a new version with a
-                            # count of 0, and runs again at the next deploy; the default is hold
-#   max_in_flight: 1        # services that are rolled at the same time
+  on_unchanged: skip        # do not restart a service whose files are unchanged (default: roll)
+  on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
+                            # so that it runs again only at the next deploy (default: hold)
+#   max_in_flight: 1        # how many services are updated at the same time
 #   bake: 30s               # how long every task must stay up before a version counts as good
-#   timeout: 10m            # without any new good task for so long, the roll has failed
-#   on_failure: service     # the failing one goes back; all: those that had moved go back too
+#   timeout: 10m            # a rollout fails after this long without progress
+#   on_failure: service     # roll back only the service that failed; `all` rolls back every service
 # retain:
-#   versions: 2             # newest versions of each name that are kept, with the current one
-#   min_age: 24h            # and none younger than this is removed
+#   versions: 2             # how many versions of each secret to keep, including the current one
+#   min_age: 24h            # never remove a version that is younger than this
 """
 
 _EXAMPLE = """\
@@ -153,7 +153,7 @@ secrets: {}
 # secrets:
 #   db_password:            # becomes the Docker secrets db_password_v1, db_password_v2, ...
 #     kv: {mount: secret, path: shop/db, field: password}
-#     alias: true           # stack files name db_password, which follows each rotation
+#     alias: true           # also keep a Docker secret db_password up to date, for stack files
 #     services:
 #       shop_api: {target: db_password, uid: "1000", gid: "1000", mode: "0400"}
 """
@@ -162,7 +162,7 @@ secrets: {}
 def config_text(answers: Answers) -> str:
     """Return the whole file. The parser decides whether the answers are valid."""
     lines = [_HEAD, f"instance: {scalar(answers.instance)}"]
-    lines += ["# Two bridges of different instances on one swarm leave each other's secrets alone."]
+    lines += ["# Bridges with different instance names never touch each other's secrets."]
     lines += ["", *_vault_lines(answers), "", *_docker_lines(answers), ""]
     lines += [HTTP, ""] if answers.publish else []
     lines += [*_poll_lines(answers), "", _REST, *_secret_lines(answers)]
@@ -178,10 +178,10 @@ def _vault_lines(answers: Answers) -> Iterator[str]:
     yield "vault:"
     yield f"  address: {scalar(answers.address)}"
     if answers.namespace:
-        yield f"  namespace: {scalar(answers.namespace)}   # of the login, and of all that is read"
+        yield f"  namespace: {scalar(answers.namespace)}   # for the login and all paths"
     if answers.ca:
         ca_file = answers.file("vault_ca") if answers.stack else answers.ca
-        yield f"  ca_file: {scalar(ca_file)}   # of the CA that Vault's certificate is from"
+        yield f"  ca_file: {scalar(ca_file)}   # the CA that signed Vault's certificate"
     yield from (f"  {key}: {scalar(value)}" for key, value in answers.vault_keys.items())
     yield "  auth:                     # the files are read again when they change"
     yield f"    method: {answers.method}"
@@ -194,20 +194,20 @@ def _vault_lines(answers: Answers) -> Iterator[str]:
     if answers.secret_id_ttl and answers.method == "approle":
         yield f"    secret_id_ttl: {scalar(answers.secret_id_ttl)}   # 0s: no expiry"
     off = "" if answers.databases else "# "
-    yield f"  {off}custody: {{}}             # for database roles: a token for each lease"
-    yield "  status:                   # the outcome of each rotation, for `vault-bridge wait`"
+    yield f"  {off}custody: {{}}             # for database roles: each lease gets its own token"
+    yield "  status:                   # write each rotation's result to Vault, for `wait`"
     yield f"    mount: {scalar(answers.mount)}"
     yield "    prefix: bridge-status"
-    yield "    # annotate: false       # true: also in the custom metadata of each source"
+    yield "    # annotate: false       # true: also write it to each KV path's custom metadata"
     requests = inline({"mount": answers.mount, "prefix": "bridge-requests"})
-    yield f"  # requests: {requests}   # approve, pause, resume and retry from Vault"
-    yield "  # max_rps: 50             # ceiling on requests per second to Vault"
+    yield f"  # requests: {requests}   # approve, pause, resume and retry through Vault"
+    yield "  # max_rps: 50             # maximum requests per second to Vault"
 
 
 def _docker_lines(answers: Answers) -> Iterator[str]:
     yield "docker:"
     host = PROXY if answers.stack else answers.docker_host
-    why = "the filtering proxy's socket" if answers.stack else "a manager of the swarm"
+    why = "the filtering proxy's socket" if answers.stack else "a swarm manager"
     yield f"  host: {scalar(host)}   # {why}"
     if not answers.stack:
         yield from (f"  {key}: {scalar(file)}" for key, file in answers.docker_tls.items())
@@ -216,8 +216,8 @@ def _docker_lines(answers: Answers) -> Iterator[str]:
 def _poll_lines(answers: Answers) -> Iterator[str]:
     trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
     yield "# poll:"
-    yield "#   interval: auto          # between two requests for one path of Vault"
-    yield f"#   trigger: {trigger}   # off by default; a write there starts a poll"
+    yield "#   interval: auto          # how often each Vault path is checked for changes"
+    yield f"#   trigger: {trigger}   # off by default; a write to this path starts a poll"
 
 
 def _secret_lines(answers: Answers) -> Iterator[str]:
@@ -237,7 +237,7 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
     for secret in answers.databases:
         source = f"mount: {scalar(answers.database_mount)}, role: {scalar(secret.place)}"
         yield f"  {scalar(secret.name)}:"
-        yield f"    database: {{{source}}}   # each generation is a user of its own"
+        yield f"    database: {{{source}}}   # each rotation creates a new database user"
         yield "    # lease: {rotate_before: 33%, grace: 30s}"
         yield '    format: json            # {"password": ..., "username": ...}; or a template'
         yield from _alias_lines(secret, answers)
@@ -247,15 +247,15 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
 def _alias_lines(secret: FirstSecret, answers: Answers) -> Iterator[str]:
     # Not in `defaults`: that would reach the bridge's own credential, once somebody adds it.
     if answers.has_alias(secret):
-        yield "    alias: true             # stack files name NAME, which follows each rotation"
+        yield "    alias: true             # keep a Docker secret NAME up to date, for stack files"
 
 
 def _service_lines(secret: FirstSecret) -> Iterator[str]:
     if not secret.services:
-        yield "    services: {}            # none listed: any service that names it is still rolled"
+        yield "    services: {}            # unlisted services that use it are updated too"
         return
-    yield "    services:               # {}: target, uid, gid and mode as the service has them now,"
-    yield '                            # else {target: NAME, uid: "0", gid: "0", mode: "0444"}'
+    yield "    services:               # {} keeps the service's target, uid, gid and mode; a new"
+    yield '                            # file gets {target: NAME, uid: "0", gid: "0", mode: "0444"}'
     for service in secret.services:
         fields = secret.files.get(service, {}).items()
         written = ", ".join(f"{key}: {scalar(text)}" for key, text in fields)

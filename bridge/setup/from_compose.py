@@ -23,8 +23,8 @@ _DOCKER_NAME = re.compile(r"(?=.{1,64}\Z)[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", re.A
 
 _SCALE_TO_ZERO = re.compile(r"^ +(?:- )?on_finished_job: scale_to_zero$", re.MULTILINE)
 _HEAD = """\
-# A finished job holds each rotation, unless `on_finished_job: scale_to_zero` applies to it. For all
-# jobs, also later ones, put that below `rollout` in the main file.
+# A finished job blocks the rotation of its secrets, unless it has `on_finished_job: scale_to_zero`.
+# To set that for all jobs, including future ones, put it under `rollout` in the main file.
 """
 
 
@@ -47,7 +47,7 @@ class Converted:
     def text(self) -> str:
         """The section as a file to include, with comments."""
         section = dump({"secrets": self.secrets})
-        comment = "# once finished, it is updated at a count of 0; a deploy runs it again"
+        comment = "# update a finished job at 0 replicas; the next deploy runs it again"
         return _HEAD + _SCALE_TO_ZERO.sub(rf"\g<0>  {comment}", section)
 
 

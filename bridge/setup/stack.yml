@@ -1,18 +1,18 @@
-# The bridge as a service of the swarm, with the least that it needs: docs/how-to/run-as-a-stack.md.
-# `vault-bridge init` writes this file with your names, and `vault-bridge deploy` applies it. A plain
-# `docker stack deploy` needs these variables:
+# The bridge as a Swarm stack, with minimal privileges. See docs/how-to/run-as-a-stack.md.
+# `vault-bridge init` writes this file, and `vault-bridge deploy` deploys it. To deploy it with a
+# plain `docker stack deploy`, set these variables:
 #
 #   BRIDGE_IMAGE    the bridge's image, by digest:  registry.example.net/vault-swarm-bridge@sha256:...
 #   HAPROXY_IMAGE   an image of HAProxy 2.6 or newer, by digest
-#   CONFIG_VERSION  what tells this configuration from the one before: Docker configs never change
-#   ENGINE_SOCKET   the engine's socket on the managers, where it is not the usual one
-version: "3.9"   # pids limits; it is what Docker 20.10 reads, and newer ones do too
+#   CONFIG_VERSION  a new value after each change to a config file, since Docker configs are immutable
+#   ENGINE_SOCKET   the path of Docker's socket on the managers, if it is not /var/run/docker.sock
+version: "3.9"   # needed for `pids` limits; Docker 20.10 and newer accept it
 
 x-service: &service
-  read_only: true           # neither writes a file: what is taken over cannot leave anything behind
-  cap_drop: [ALL]           # neither needs a capability of the kernel
-  # `security_opt: [no-new-privileges]` is ignored by `docker stack deploy`, so both set it themselves.
-  logging:                  # a log that grows for ever fills the manager's disk
+  read_only: true           # no service writes files, so an intruder cannot leave any behind
+  cap_drop: [ALL]           # no service needs a Linux capability
+  # `docker stack deploy` ignores `security_opt`, so each program sets no-new-privileges itself.
+  logging:                  # rotate the logs, so that they cannot fill the manager's disk
     driver: json-file
     options: {max-size: 10m, max-file: "3"}
 
@@ -20,69 +20,70 @@ services:
   bridge:
     <<: *service
     image: ${BRIDGE_IMAGE:?name the image by its digest}
-    user: "65532:65532"     # no user of the machine; the secrets below belong to it
+    user: "65532:65532"     # an unprivileged user, who owns the secret files below
     environment:
-      # What `vault-bridge status` calls this one: all bridges have the same configuration.
+      # The name under which `vault-bridge status` shows this replica.
       BRIDGE_HOST: "{{.Node.Hostname}}/{{.Task.Name}}"
     configs:
-      - {source: bridge, target: /etc/vault-bridge/bridge.yaml, mode: 0444}   # no credential is in it
-    secrets:                # to be read by the bridge's own user, and by nobody else
+      - {source: bridge, target: /etc/vault-bridge/bridge.yaml, mode: 0444}   # holds no credentials
+    secrets:                # only the bridge's user can read its credentials
       - {source: vault_role_id, target: role_id, uid: "65532", gid: "65532", mode: 0400}
       - {source: vault_secret_id, target: secret_id, uid: "65532", gid: "65532", mode: 0400}
       - {source: vault_ca, target: vault_ca, mode: 0444}
-      # For Prometheus (docs/how-to/monitor.md): what it must bring, as `http.token_file` names it.
+      # The bearer token that Prometheus must send (`http.token_file`): docs/how-to/monitor.md
       # - {source: bridge_http_token, target: http_token, uid: "65532", gid: "65532", mode: 0400}
-      # - {source: notify_security, target: notify_security, uid: "65532", gid: "65532", mode: 0400}   # `notify`
+      # - {source: notify_security, target: notify_security, uid: "65532", gid: "65532", mode: 0400}   # for `notify`
     volumes:
-      # The proxy's socket. Read-only: to connect needs no more, and nothing can be put beside it.
+      # The proxy's socket. A read-only mount is enough to connect to it.
       - {type: volume, source: engine, target: /run/engine, read_only: true}
-      # For `audit.file`, a folder of the bridge's user on each manager: docs/how-to/what-an-auditor-asks.md
+      # For `audit.file`. Create this folder on each manager, owned by the bridge's user:
+      # docs/how-to/what-an-auditor-asks.md
       # - {type: bind, source: /var/lib/vault-bridge, target: /var/lib/vault-bridge}
-    networks: [vault]       # the way to Vault; the bridge publishes no port itself
-    # networks: [vault, monitoring]   # and where Prometheus asks, with `http: {listen: "0.0.0.0:9180", ...}`
-    healthcheck:            # asks the running bridge; only one that is stuck is unhealthy
+    networks: [vault]       # to reach Vault; this service publishes no port
+    # networks: [vault, monitoring]   # for Prometheus; also set `http: {listen: "0.0.0.0:9180", ...}`
+    healthcheck:            # fails only when a restart would help, not when Vault is down
       test: [CMD, vault-bridge, health]
       interval: 30s
-      timeout: 30s          # each probe starts a program, which takes long where the machine is busy
+      timeout: 30s          # each probe starts a process, which is slow on a busy node
       start_period: 30s
       retries: 3
-    stop_grace_period: 15s  # a write in flight has 5 s, and the lease is handed over in 2 s more
+    stop_grace_period: 15s  # up to 5 s to finish a write, and 2 s to hand over leadership
     deploy:
-      replicas: 2           # one leads; the other takes over within seconds
-      endpoint_mode: dnsrr  # without a virtual address: nobody connects to it
+      replicas: 2           # a leader, and a standby that takes over if the leader stops
+      endpoint_mode: dnsrr  # the service needs no virtual IP
       placement:
-        constraints: [node.role == manager]       # only managers answer what the bridge asks
-        preferences: [{spread: node.id}]          # on two managers, where there are two
+        constraints: [node.role == manager]       # only managers serve the Swarm API
+        preferences: [{spread: node.id}]          # on different managers, if possible
       update_config:
-        order: start-first  # the new one stands by before the old one hands the lease over
-        parallelism: 1      # so that one of the two is always there
-        failure_action: rollback                  # one that does not start leaves the old one at work
-        monitor: 30s        # as long as it takes to read its configuration and to find the engine
+        order: start-first  # start the new task as a standby before the old one stops
+        parallelism: 1      # one replica keeps running during an update
+        failure_action: rollback                  # keep the old task if the new one fails
+        monitor: 30s        # long enough to load the configuration and connect to Docker
       rollback_config: {order: start-first, parallelism: 1}
-      restart_policy: {condition: any, delay: 2s} # a successor of one that was killed leads in seconds
+      restart_policy: {condition: any, delay: 2s} # replace a killed task within seconds
       resources:
-        limits: {cpus: "1.0", memory: 256M, pids: 128}   # it uses some 60 MB, and a thread a request
+        limits: {cpus: "1.0", memory: 256M, pids: 128}   # see docs/reference/sizing.md
         reservations: {memory: 96M}
 
   proxy:
     <<: *service
     image: ${HAPROXY_IMAGE:?name the image by its digest}
-    # Root opens the engine's socket on any machine, whatever its group is; without capabilities that is
-    # all that root is here. The group is the bridge's, so that it may use the socket that is made.
+    # Root can open Docker's socket whichever group owns it, and has no capabilities here.
+    # The group is the bridge's, so that the bridge can connect to the proxy's socket.
     user: "0:65532"
-    entrypoint: [haproxy, -db, -f, /etc/haproxy.cfg]   # in the foreground, whatever the image begins with
+    entrypoint: [haproxy, -db, -f, /etc/haproxy.cfg]   # -db keeps HAProxy in the foreground
     configs:
-      - {source: proxy, target: /etc/haproxy.cfg, mode: 0444}   # `vault-bridge policy --engine`
+      - {source: proxy, target: /etc/haproxy.cfg, mode: 0444}   # from `vault-bridge policy --engine`
     volumes:
       - {type: bind, source: "${ENGINE_SOCKET:-/var/run/docker.sock}", target: /var/run/docker.sock}
       - {type: volume, source: engine, target: /run/engine}
-    networks: [nowhere]     # it needs no network: both of its sides are sockets
-    stop_grace_period: 5s   # what is in flight is unknown to the bridge then, and looked up
+    networks: [nowhere]     # it uses only Unix sockets
+    stop_grace_period: 5s   # if a request is cut off, the bridge reads the state again
     deploy:
-      mode: global          # one beside each bridge: what passes through it never leaves the machine
+      mode: global          # one on each manager, so that its traffic stays on the node
       endpoint_mode: dnsrr
       placement: {constraints: [node.role == manager]}
-      restart_policy: {condition: any, delay: 1s}      # without it the bridge waits, and says so
+      restart_policy: {condition: any, delay: 1s}      # while it is down, the bridge logs that and waits
       update_config: {failure_action: rollback, monitor: 10s}
       resources:
         limits: {cpus: "0.5", memory: 64M, pids: 64}
@@ -90,23 +91,23 @@ services:
 configs:
   bridge:
     file: ./bridge.yaml
-    name: vault-bridge_config_${CONFIG_VERSION:-1}      # another content needs another name
+    name: vault-bridge_config_${CONFIG_VERSION:-1}      # changed content needs a new name
   proxy:
     file: ./haproxy.cfg
     name: vault-bridge_proxy_${CONFIG_VERSION:-1}
 
-secrets:                    # made by `docker secret create`; their names in the swarm are yours
+secrets:                    # create these with `docker secret create`; add `name:` to use other names
   vault_role_id: {external: true}
   vault_secret_id: {external: true}
   vault_ca: {external: true}
   # bridge_http_token: {external: true}
-  # notify_security: {external: true}   # the URL that it tells people by: docs/how-to/get-notified.md
+  # notify_security: {external: true}   # the URL for notifications: docs/how-to/get-notified.md
 
 networks:
-  vault: {driver: overlay}  # of this stack alone; Vault is reached from it through the machine
+  vault: {driver: overlay}  # private to this stack; traffic to Vault leaves through the node
   # monitoring: {external: true}   # `docker network create --driver overlay monitoring`
-  nowhere: {driver: overlay, internal: true}           # no way out, and nobody else in it
+  nowhere: {driver: overlay, internal: true}           # isolated: no outside access, no other services
 
 volumes:
-  engine:                   # for one socket; no tmpfs, whose owner `userns-remap` would not map
+  engine:                   # holds the proxy's socket; not a tmpfs, which would break `userns-remap`
     driver: local

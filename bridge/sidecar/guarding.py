@@ -19,27 +19,27 @@ _GUARD_SERVICE = """\
   proxy:                    # the guard: docs/explanation/guard.md
     <<: *service
     image: ${BRIDGE_IMAGE:?name the image by its digest}
-    # Root opens the engine's socket whatever its group is, and has no capabilities. The group is
-    # the bridge's, so that it may use the guard's socket.
+    # Root can open Docker's socket whichever group owns it, and has no capabilities here.
+    # The group is the bridge's, so that the bridge can connect to the guard's socket.
     user: "0:65532"
     command: [guard, --listen, "unix:///run/engine/engine.sock",
               --engine, "unix:///var/run/docker.sock", --handover, 10s]
     environment:
       BRIDGE_HOST: "{{.Node.Hostname}}/{{.Task.Name}}"
-    configs:                # the bridges' own, so that one deploy updates both; it has no secret
+    configs:                # shared with the bridge, so that one deploy updates both services
       - {source: bridge, target: /etc/vault-bridge/bridge.yaml, mode: 0444}
     volumes:
       - {type: bind, source: "${ENGINE_SOCKET:-/var/run/docker.sock}", target: /var/run/docker.sock}
       - {type: volume, source: engine, target: /run/engine}
-    networks: [nowhere]     # it needs no network: both of its sides are sockets
-    healthcheck: {disable: true}   # the image's check asks a bridge
-    stop_grace_period: 15s  # it answers until its successor does, for `--handover` at most
+    networks: [nowhere]     # it uses only Unix sockets
+    healthcheck: {disable: true}   # the image's health check is for the bridge only
+    stop_grace_period: 15s  # it serves until the new task takes over, at most for `--handover`
     deploy:
-      mode: global          # one beside each bridge, so that no value crosses a network
-      labels: {vault-bridge-guard: "true"}   # no guard updates a service with this label
+      mode: global          # one on each manager, so that its traffic stays on the node
+      labels: {vault-bridge-guard: "true"}   # stops the bridge from updating this service
       endpoint_mode: dnsrr
       placement: {constraints: [node.role == manager]}
-      restart_policy: {condition: any, delay: 1s}      # without it the bridge waits, and says so
+      restart_policy: {condition: any, delay: 1s}      # while it is down, the bridge waits
       update_config: {order: start-first, parallelism: 0, failure_action: rollback, monitor: 10s}
       rollback_config: {order: start-first, parallelism: 0}
       resources:

@@ -9,12 +9,12 @@ stack=@stack@
 last_image=@image@
 
 fail() { echo "Error: $2" >&2; exit "$1"; }
-finish() {  # with the command's exit code, or a documented one in place of Docker's
+finish() {  # exits with the command's code; Docker's own codes become documented ones
   case $1 in
     125) docker image inspect "$image" >/dev/null 2>&1 ||
-           fail 4 "$image is neither here nor pulled: build or pull it, or use \`deploy --image IMAGE\`"
+           fail 4 "$image is not on this machine, and could not be pulled: build or pull it, or use \`deploy --image IMAGE\`"
          fail 4 "Docker did not start the command, for the reason above" ;;
-    126 | 127) fail 2 "$image is no image of the bridge" ;;
+    126 | 127) fail 2 "$image is not a vault-bridge image" ;;
     137 | 139) fail 1 "the command was killed" ;;
   esac
   exit "$1"
@@ -43,12 +43,12 @@ deployed() {
 
 options=''
 add() { options="$options$newline$*"; }
-pass() { for name; do add -e "$name"; done; }  # by name: no value gets into a command line
+pass() { for name; do add -e "$name"; done; }  # by name, to keep values off the command line
 variables() { awk -v like="$1" 'BEGIN { for (name in ENVIRON) if (name ~ like) print name }'; }
-variables_in() {  # without its zeros, a file in UTF-16 matches too
+variables_in() {  # NUL bytes are dropped, so that UTF-16 files match too
   [ ! -f "$1" ] || tr -d '\000' <"$1" | grep -aoE '[$][{]?[A-Za-z_][A-Za-z0-9_]*' | tr -d '${'
 }
-share() {  # shows a path of this machine in the container, unless it would hide the image's own
+share() {  # mounts a host path into the container, unless it would hide the image's files
   path=$(realpath -s -- "$1" 2>/dev/null || readlink -f -- "$1") || return 0
   case $path in
     / | /etc | /opt | /run | /usr | /usr/local | /var | /var/run | *:* | *"$newline"*) return ;;
@@ -94,13 +94,13 @@ render_remotely() {
   [ "$subcommand" = render ] || fail 2 "$elsewhere"
   docker version >/dev/null || fail 4 "cannot use $engine"
   image=$(deployed '{{.Image}}')
-  [ -n "$image" ] || fail 4 "$engine is no manager of a swarm with the service ${stack}_bridge"
+  [ -n "$image" ] || fail 4 "$engine is not a manager of a swarm with the service ${stack}_bridge"
   # The machine may run several engines, so the usual path is no safe guess.
   socket=$(docker service inspect "${stack}_proxy" --format \
     '{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{if eq .Target "/var/run/docker.sock"}}{{.Source}}{{end}}{{end}}') || true
   socket=${ENGINE_SOCKET:-$socket}
   [ -n "$socket" ] || fail 2 "set ENGINE_SOCKET to the path of the engine's socket on the manager"
-  # Root opens the socket whatever its group is, and has no capabilities.
+  # Root can open the socket whichever group owns it, and has no capabilities here.
   made=$(docker create --read-only --no-healthcheck --log-driver none --userns host \
     --security-opt no-new-privileges --security-opt label=disable --network none \
     --user 0:0 --cap-drop ALL -v /files --workdir /files \
@@ -174,7 +174,7 @@ case $subcommand in
   config | render)  # these substitute variables in the stack files that they are given
     for word; do
       case $word in
-        - | /dev/stdin)  # it is read twice
+        - | /dev/stdin)  # buffer stdin, because it is read twice
           input=$(mktemp)
           cat >"$input"
           pass $(variables_in "$input")
@@ -195,7 +195,7 @@ guards_volume() {  # prints nothing unless the deployed stack has the guard
 }
 bridges_engine="$socket:/run/engine/engine.sock"
 case $subcommand:$* in
-  sync:*)  # it carries out requests that a stolen bridge may have stored, so it gets no more rights
+  sync:*)  # use the guard: `sync` runs stored requests, which a compromised bridge could write
     volume=$(guards_volume)
     if [ -n "$volume" ]; then
       docker ps -q -f status=running -f "label=com.docker.swarm.service.name=${stack}_proxy" | grep -q . ||
@@ -209,16 +209,16 @@ case $subcommand:$* in
     adopt_names: [$patterns]" ;;
 esac
 if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then add -i -t; fi
-if [ -n "$watch" ]; then  # Docker would leave it running when the terminal or the pipe is gone
+if [ -n "$watch" ]; then  # Docker would leave the container running after the terminal closes
   add --name "$watch"
   (trap '' HUP INT TERM; { while kill -0 $$; do sleep 1; done; docker kill "$watch"; } &) >/dev/null 2>&1
 fi
 
-# Docker's client runs in the background, since a shell handles no signal while it waits otherwise.
+# Docker's client runs in the background, because a shell defers traps during a foreground command.
 forward() {
   kill -s "$1" "${!:-}" 2>/dev/null || exit 1
   wait $! || exit $?
-  [ "$subcommand" != deploy ] || exit 1  # its later steps are missing
+  [ "$subcommand" != deploy ] || exit 1  # the remaining steps of the deploy did not run
   exit 0
 }
 for signal in INT TERM HUP; do trap "forward $signal" "$signal"; done

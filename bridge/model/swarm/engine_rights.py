@@ -112,42 +112,37 @@ def _by_ids(key: str) -> str:
     return _filters(id_filters(key, [_ID])).replace(f"%22{_ID}%22", id_list)
 
 
-VERSION = Right("GET", "/version", "speak to the engine at its own API version")
+VERSION = Right("GET", "/version", "find out the engine's API version")
 SERVICES = Right(
     "GET", "/services", "see which services use which version", f"({_by_ids('id')}&)?status=true"
 )
-SERVICE = Right("GET", "/services/{id}", "read the spec that an update repeats")
+SERVICE = Right("GET", "/services/{id}", "read a service's spec before updating it")
 UPDATE_SERVICE = Right("POST", "/services/{id}/update", "roll a service to another version", _INDEX)
 TASKS = Right(
     "GET",
     "/tasks",
-    "see that tasks run, and which version each has",
+    "see which tasks are running, and on which version",
     f"({_by_ids('service')})?",
 )
-NODES = Right("GET", "/nodes", "tell the tasks of a node that is down from those that run")
-SECRETS = Right("GET", "/secrets", "see which versions there are; never what they hold")
-SECRET = Right("GET", "/secrets/{id}", "read the labels that a write of labels repeats")
-CREATE_SECRET = Right("POST", "/secrets/create", "mirror a version")
+NODES = Right("GET", "/nodes", "see which nodes are down")
+SECRETS = Right("GET", "/secrets", "list the versions; Docker never returns their values")
+SECRET = Right("GET", "/secrets/{id}", "read a secret's labels before updating them")
+CREATE_SECRET = Right("POST", "/secrets/create", "create the Docker secret for a new version")
 LABEL_SECRET = Right(
-    "POST", "/secrets/{id}/update", "write labels; compare what a Docker secret holds", _INDEX
+    "POST", "/secrets/{id}/update", "write labels, and compare a secret's content", _INDEX
 )
-REMOVE_SECRET = Right("DELETE", "/secrets/{id}", "prune a version that nothing can need")
-CONFIGS = Right(
-    "GET", "/configs", "find its own state and the leader's lease, and no other", _OWN_CONFIGS
-)
-CREATE_CONFIG = Right("POST", "/configs/create", "make its state and the leader's lease")
+REMOVE_SECRET = Right("DELETE", "/secrets/{id}", "remove a version that is no longer needed")
+CONFIGS = Right("GET", "/configs", "read the bridge's state config and leader lease", _OWN_CONFIGS)
+CREATE_CONFIG = Right("POST", "/configs/create", "create the state config and the leader lease")
 LABEL_CONFIG = Right(
-    "POST", "/configs/{id}/update", "lead, and store requests and refusals", _INDEX
+    "POST", "/configs/{id}/update", "renew the leader lease, and store the bridge's state", _INDEX
 )
-EVENTS = Right(
-    "GET", "/events", "act at once on what happens in the swarm", _filters(event_filters())
-)
+EVENTS = Right("GET", "/events", "notice changes in the swarm at once", _filters(event_filters()))
 INFO = Right("GET", "/info", "let `check` see that the engine is a manager", optional=True)
 SWARM = Right(
     "GET",
     "/swarm",
-    "let `check` see whether managers lock their keys; the answer has the tokens that let machines"
-    " join as managers",
+    "let `check` see whether autolock is on; the response includes the swarm's join tokens",
     optional=True,
 )
 IMAGE = Right(

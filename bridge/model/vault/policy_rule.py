@@ -54,5 +54,5 @@ class Rule:
 
 
 CAPABILITIES = Rule(
-    "sys/capabilities-self", ("update",), "let `vault-bridge check` say what is missing"
+    "sys/capabilities-self", ("update",), "let `vault-bridge check` find missing capabilities"
 )

@@ -23,7 +23,7 @@ _TOKEN_ROLE = {
     "token_no_default_policy": "true",
 }
 
-LOOKUP_SELF = Rule("auth/token/lookup-self", ("read",), "tell a dead token from a missing policy")
+LOOKUP_SELF = Rule("auth/token/lookup-self", ("read",), "check whether the token is valid")
 REVOKE_SELF = Rule("auth/token/revoke-self", ("update",), "revoke a command's token when it exits")
 RENEW_SELF = Rule("auth/token/renew-self", ("update",), "keep the bridge's token alive")
 
@@ -74,7 +74,7 @@ def lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     create: tuple[Rule, ...] = ()
     if vault.custody:
         path = f"{_CREATE}{vault.custody.token_role}"
-        create = (Rule(path, ("update",), "make the custody token of each credential"),)
+        create = (Rule(path, ("update",), "create a custody token for each credential"),)
     return (
         *create,
         Rule("auth/token/lookup-accessor", ("update",), "see whether a custody token is valid"),
@@ -102,14 +102,14 @@ def trigger_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     if vault.trigger is None:
         return ()
     path = f"{vault.trigger.mount}/data/{vault.trigger.path}"
-    return (Rule(path, ("read",), "see which paths to read at once"),)
+    return (Rule(path, ("read",), "read the poll trigger"),)
 
 
 def token_role_rule(vault: VaultSettings) -> Rule | None:
     """Return the rule with which `check` reads the custody token role; None if there is no role."""
     if vault.custody is None:
         return None
-    return Rule(_token_role(vault).path, ("read",), "let `vault-bridge check` judge the token role")
+    return Rule(_token_role(vault).path, ("read",), "let `vault-bridge check` read the token role")
 
 
 def _token_role(vault: VaultSettings) -> VaultWrite:
@@ -227,9 +227,9 @@ def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
     namespaces = sorted({source.namespace for source in desired.sources if source.namespace})
     return [
-        f"The least that vault-bridge needs for this configuration: the policy {name}.",
-        *(f"It belongs into the namespace {namespace}." for namespace in namespaces),
-        "`vault-bridge policy --commands` prints the commands that put it in place.",
+        f"The policy {name}: the minimum that vault-bridge needs for this configuration.",
+        *(f"Write it in the namespace {namespace}." for namespace in namespaces),
+        "`vault-bridge policy --commands` prints the commands that write it to Vault.",
         *(["`vault-bridge policy --reader` is for reading the status."] if vault.status else []),
         *(["`vault-bridge policy --requester` is for writing requests."] if vault.requests else []),
     ]
@@ -242,7 +242,7 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
     rules = dict.fromkeys((*creds_rules(desired), *pipeline_rules))
     if not rules or not vault.custody:
         return ""
-    head = f"All that a custody token may do: the policy {custody_name(vault)}, on nothing else."
+    head = f"The policy {custody_name(vault)}, for custody tokens. Attach it to no other token."
     return policy_text([head], rules)
 
 
@@ -257,7 +257,7 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
         return ""
     sources = dict.fromkeys(secret.source for secret in leased)
     rules = (
-        Rule(f"{_CREATE}{vault.custody.token_role}", ("update",), "make a custody token"),
+        Rule(f"{_CREATE}{vault.custody.token_role}", ("update",), "create a custody token"),
         *(rule for source in sources for rule in kind_of(source).writer_rules(source)),
     )
     name = pipeline_name(vault)
@@ -268,9 +268,9 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
     metas = (f"-metadata=bridge={desired.instance} -metadata=secret={s.name}" for s in leased)
     create = encode.shell("vault", "token", "create", f"-role={vault.custody.token_role}")
     head = [
-        f"All that a pipeline needs to write leased credentials: the policy {name}.",
+        f"The policy {name}, for a pipeline that writes leased credentials to KV.",
         *(f"  {command}" for command in commands),
-        f"It makes custody tokens by `{create}` with",
+        f"The pipeline creates custody tokens with `{create}` and",
         *metas,
     ]
     return policy_text(head, rules)

@@ -21,7 +21,7 @@ from bridge.report.policy.rules import (
 )
 
 _BIND = """\
-# Where the bridge's machines have fixed addresses, bind the login to them: add
+# If the bridge's nodes have fixed addresses, restrict the login to them: add
 # secret_id_bound_cidrs=10.0.0.0/24 token_bound_cidrs=10.0.0.0/24 to the next command."""
 
 _SPLIT = (
@@ -30,14 +30,14 @@ _SPLIT = (
 )
 
 _GUARD = """\
-# Nothing is written where one of the roles gives other policies, as that of another bridge does.
-# `--force` as an argument of this script writes it all the same.
+# Stop if one of the roles already exists with other policies: it may belong to another bridge.
+# Run this script with `--force` to overwrite it anyway.
 check_role() {
   has=$(vault read -field="$2" "$1" 2>/dev/null | tr -cs 'A-Za-z0-9_.-' ' ')
   case " $has " in "  " | *" $3 "*) return 0 ;; esac
-  echo "$1 is there, and gives the policies: $has" >&2
-  echo "Nothing is written. If it is this bridge's, set vault.policy to its policy's name." >&2
-  echo "If it is another one's, name another role in the configuration, or none." >&2
+  echo "$1 already exists, with the policies: $has" >&2
+  echo "Nothing was written. If it is this bridge's, set vault.policy to its policy's name." >&2
+  echo "If it is another bridge's, configure another role name, or leave the name out." >&2
   exit 3
 }"""
 
@@ -57,7 +57,7 @@ def script(desired: Desired, vault: VaultSettings) -> str:
                 hint="correct `vault.auth.role` or `vault.custody.token_role`",
             )
     lines = [
-        "# Review these commands, then run them with `sh` as an administrator of Vault.",
+        "# Review these commands, then run them with `sh` as a Vault administrator.",
         f"# For the instance {desired.instance} they write",
         *(f"#   the policy {name}" for name in by_name),
         *(encode.comment(f"  the role {path}") for path in roles),
@@ -98,7 +98,7 @@ def _login(desired: Desired, vault: VaultSettings) -> Iterator[str]:
     yield from ("", f"vault read {encode.shell(f'sys/auth/{mount}')} >/dev/null 2>&1 ||")
     yield f"  vault auth enable -path={encode.shell(mount)} approle"
     yield from ("", _BIND, command, "")
-    yield "# Then give the bridge its login, in the files or Docker secrets that it reads:"
+    yield "# Then put the role id and a secret id into the bridge's files or Docker secrets:"
     yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")
     yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
 
@@ -106,5 +106,5 @@ def _login(desired: Desired, vault: VaultSettings) -> Iterator[str]:
 def former_name(instance: str, vault: VaultSettings) -> Iterator[str]:
     """Yield advice for a bridge that still uses the policy name shared by all instances."""
     if vault.policy == name_in_vault(instance) != NAME:
-        yield f"# If this bridge has the policy {NAME} so far, set `vault.policy: {NAME}` first:"
-        yield "# then the names stay."
+        yield f"# If this bridge already uses the policy {NAME}, set `vault.policy: {NAME}` first"
+        yield "# to keep the existing names."

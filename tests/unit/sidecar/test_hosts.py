@@ -75,7 +75,7 @@ def start(folder, cases, *words):
         ("run) exit 5", 5, ""),
         ("run) exit 125", 4, "did not start"),
         ("run) exit 125 ;; image | pull) exit 1", 4, "deploy --image"),
-        ("run) exit 127", 2, "no image of the bridge"),
+        ("run) exit 127", 2, "not a vault-bridge image"),
         ("run) exit 137", 1, "killed"),
         ("*) exit 1", 4, "does not answer"),
     ],
