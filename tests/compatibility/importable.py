@@ -1,27 +1,31 @@
-"""Lists the public functions and classes, as ``MODULE:NAME`` and ``MODULE:CLASS.MEMBER``.
+"""Lists the Python names that a release offers, as ``MODULE:NAME`` and ``MODULE:CLASS.MEMBER``.
+
+These are the names in an ``__all__``. The releases up to 70793cf3 recorded every public function
+and class, and their names stay on offer too.
 
 Run as a script with a release on ``PYTHONPATH``, it prints that release's ``importable.txt``.
 """
 
-import ast
 import inspect
 import pkgutil
 from importlib import import_module
 
 import bridge
-from bridge import former_paths
 
 
 def importable():
     paths = ["bridge", *(each.name for each in pkgutil.walk_packages(bridge.__path__, "bridge."))]
     for path in paths:
-        module = import_module(path)
-        for name in _offered_by(module):
-            yield f"{path}:{name}"
-            value = getattr(module, name)
-            if inspect.isclass(value) and value.__module__ == path:
-                yield from (f"{path}:{name}.{member}" for member in _members(value))
-    yield from _under_former_paths()
+        yield from offered_by(import_module(path))
+
+
+def offered_by(module):
+    """Yield the lines for the names that a module exports, and for the members of its classes."""
+    for name in getattr(module, "__all__", ()):
+        yield f"{module.__name__}:{name}"
+        value = getattr(module, name)
+        if inspect.isclass(value):
+            yield from (f"{module.__name__}:{name}.{member}" for member in _members(value))
 
 
 def is_importable(line):
@@ -29,23 +33,13 @@ def is_importable(line):
     path, _, qualified_name = line.partition(":")
     name, _, member = qualified_name.partition(".")
     try:
-        value = getattr(import_module(path), name)
+        module = import_module(path)
+        value = getattr(module, name)
     except (ImportError, AttributeError):
         return False
     if member:
         return inspect.isclass(value) and member in _members(value)
-    return callable(value)
-
-
-def _offered_by(module):
-    """Return the functions and classes that a module defines, or exports by ``__all__``."""
-    statements = ast.parse(inspect.getsource(module)).body
-    definitions = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-    names = {each.name for each in statements if isinstance(each, definitions)}
-    for name in getattr(module, "__all__", ()):
-        if callable(getattr(module, name)):
-            names.add(name)
-    return {name for name in names if not name.startswith("_")}
+    return callable(value) or name in getattr(module, "__all__", ())  # a constant
 
 
 def _members(cls):
@@ -56,15 +50,6 @@ def _members(cls):
             names.update(vars(base))
             names.update(inspect.get_annotations(base))  # a field without a default has no value
     return {name for name in names if not name.startswith("_")}
-
-
-def _under_former_paths():
-    for former_path, paths in former_paths.MODULES.items():
-        names = set()
-        for path in paths.split():
-            names |= _offered_by(import_module(f"bridge.{path}"))
-        aliases = {former for former, name in former_paths.NAMES.items() if name in names}
-        yield from (f"bridge.{former_path}:{name}" for name in names | aliases)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
 """Records a release's fixtures: ``RELEASE=COMMIT pytest tests/compatibility/record.py``.
 
+It is for new releases: those up to 70793cf3 offered more Python names than it records today.
+
 Record on OpenBao. HashiCorp Vault adds keys to the evidence, which tests on OpenBao would miss.
 """
 

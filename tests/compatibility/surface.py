@@ -34,11 +34,16 @@ _NAMES = """
 
 
 def surface():
+    """Return what to check the records against. Those up to 70793cf3 have Python names too."""
+    return {*recorded_surface(), *_python()}
+
+
+def recorded_surface():
+    """Return what a new release records here. Its Python names go to ``importable.txt``."""
     metrics = [m for m in vars(metric_list).values() if isinstance(m, metric_list.Metric)]
     schema, log = json_schema(), log_schema()
     return {
         *_commands(),
-        *_python(),
         *(f"key {key}" for key in _keys(schema, schema["$defs"], "")),
         *(f"exit {code.name} {code.value}" for code in Exit),
         *(f"route {path}" for path in pages(Mock())),
@@ -115,4 +120,4 @@ def _signature(name, found):
 
 
 if __name__ == "__main__":
-    print("\n".join(sorted(surface())))
+    print("\n".join(sorted(recorded_surface())))
