@@ -73,19 +73,24 @@ class _Scene:
         self.say(f"at rest {time.time() - began:.0f} s after the start")
 
     def minute(self, name: str) -> tuple[float, float]:
-        """Let a minute pass; return its CPU-seconds, and those a second outside full reads."""
+        """Return the CPU-seconds of a minute, and those of a second outside full reads.
+
+        The periodic full read may be a little late. The period is then longer, and scaled down.
+        """
         with self._profile(name):
             start = time.time()
             time.sleep(_MINUTE)
-        end = start + _MINUTE
+            eventually(lambda: self._engine.full_reads[-1] > start)
+            time.sleep(max(0.0, self._engine.full_reads[-1] + _FULL_READ - time.time()))
+            end = time.time()
         reads = [at for at in self._engine.full_reads if start - _FULL_READ < at < end]
-        slices = pairwise(start + tenth / 10 for tenth in range(int(10 * _MINUTE) + 1))
+        slices = pairwise(start + tenth / 10 for tenth in range(int(10 * (end - start))))
         calm = [
             self.usage.cpu(first, last) / (last - first)
             for first, last in slices
             if not any(at - 1 < first < at + _FULL_READ for at in reads)
         ]
-        cpu = self.usage.cpu(start, end)
+        cpu = self.usage.cpu(start, end) * _MINUTE / (end - start)
         self.say(f"{name}: {cpu:.2f} CPU-s in a minute, {len(reads)} full reads")
         return cpu, sum(calm) / max(1, len(calm))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from math import inf
 from typing import Any, Generic, TypeVar
 
@@ -26,6 +26,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
+from bridge.publish.vault_status.copies import Copies, Copy
 from bridge.report.outage import describe_outage
 from bridge.report.vault_status.documents import (
     ALL,
@@ -41,7 +42,7 @@ from bridge.report.vault_status.documents import (
     packed,
     parse,
 )
-from bridge.report.vault_status.projection import Projection, project
+from bridge.report.vault_status.projection import Projection, Projector
 from bridge.report.vault_status.requests import RequestsStatus
 from bridge.report.vault_status.verdict import LEEWAY
 from bridge.runtime.clock import boot_clock
@@ -88,8 +89,8 @@ class _Backlog(Generic[_K]):
         if not failed:
             self._failures = 0
         new = {key: None for key in due if key not in failed or failed[key][0] != due[key]}
-        for key in new | dict.fromkeys(failed if now >= self._retry_at else ()):
-            if self._clock() > now + SLICE:
+        for written, key in enumerate(new | dict.fromkeys(failed if now >= self._retry_at else ())):
+            if written and self._clock() > now + SLICE:  # at least one, on the busiest machine
                 return True
             failed.pop(key, None)
             try:
@@ -108,15 +109,6 @@ class _Backlog(Generic[_K]):
         everywhere = isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere
         self._quiet_until = self._retry_at if everywhere else 0.0
         return everywhere
-
-
-@dataclass(frozen=True, slots=True)
-class _CachedDocument:
-    """A document as stored in Vault, and the time until which this copy is trusted."""
-
-    version: int = 0
-    document: object = None
-    until: float = -inf
 
 
 class Writer:
@@ -139,12 +131,13 @@ class Writer:
         self._folder = f"{settings.prefix}/{instance}/"
         self._annotation_key = PREFIX + instance if settings.annotate else ""
         self._id = uuid.uuid4().hex
+        self._projector = Projector(annotates=settings.annotate)
         self._projection = Projection({}, {})
         self._view = VaultView(as_of=0.0, paths={})
         self._trigger: TriggerEntry | None = None
-        self._changed_at: dict[str, float] = {}
-        self._cache: dict[str, _CachedDocument] = {}
+        self._copies = Copies(clock)
         self._listed = False
+        self._unannotated: dict[Source, object] = {}
         self._patched: dict[Source, tuple[str, float]] = {}
         self._sent_heartbeat: Heartbeat | None = None
         self._stored_heartbeat = Stored()
@@ -156,19 +149,24 @@ class Writer:
 
     def follow(self, configuration: Configuration, world: World, plan: Plan, now: float) -> None:
         """Project a cycle that this bridge led; ``now`` is on the clock of its Vault view."""
-        previous, at = self._projection.documents, self._clock()
-        requests = configuration.settings.vault.requests
-        self._projection = project(configuration.desired, world, plan, requests=requests)
-        self._changed_at = {
-            key: self._changed_at.get(key, 0.0) if previous.get(key) in (None, document) else at
-            for key, document in self._projection.documents.items()
+        at, requests = self._clock(), configuration.settings.vault.requests
+        projection = self._projector.project(configuration.desired, world, plan, requests=requests)
+        patched = {
+            source: patch
+            for source, patch in self._patched.items()
+            if world.vault.asked_at(source) <= patch[1] + now - at
         }
-        self._view = world.vault
-        self._patched = {
-            source: patched
-            for source, patched in self._patched.items()
-            if world.vault.asked_at(source) <= patched[1] + now - at
-        }
+        is_new = projection is not self._projection
+        has_polled_a_patch = len(patched) < len(self._patched)
+        self._projection, self._view, self._patched = projection, world.vault, patched
+        if is_new:
+            self._copies.want({**projection.documents, **projection.pages})
+        if is_new or has_polled_a_patch:
+            self._unannotated = {
+                source: text
+                for source, text in projection.annotations.items()
+                if text != self._annotation(source)
+            }
         trigger = configuration.settings.vault.trigger
         triggered = world.vault.triggered
         self._trigger = TriggerEntry(trigger.mount, trigger.path, triggered) if trigger else None
@@ -178,11 +176,11 @@ class Writer:
         if self._sent_heartbeat is None:
             self._refresh_heartbeat()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
-            self._invalidate_oldest()
+            self._copies.distrust_oldest()  # somebody may have deleted it
         has_more = self._documents.work(self._due_documents(), self._write_document)
         has_more = self._pages.work(self._due_pages(), self._write_document) or has_more
         self._refresh_heartbeat()
-        has_more = has_more or self._annotations.work(self._due_annotations(), self._annotate)
+        has_more = has_more or self._annotations.work(dict(self._unannotated), self._annotate)
         has_more = has_more or self._removals.work(self._due_removals(), self._remove)
         self._log_errors()
         return has_more
@@ -221,7 +219,7 @@ class Writer:
                     return  # this bridge may be cut off alone, while that one leads
                 if not outage.informed and other.state == "Failing" and is_recent:
                     return  # that one may know the deadline
-                self._cache, self._listed = {}, False  # it may have written documents too
+                self._forget_documents()  # it may have written documents too
             self._stored_heartbeat = self._store.write(path, asdict(heartbeat), stored.version)
 
     def _log_errors(self) -> None:
@@ -242,7 +240,7 @@ class Writer:
     # --- the heartbeat ---------------------------------------------------------------------------
 
     def _heartbeat(self) -> Heartbeat:
-        outdated = tuple(key for key in self._projection.documents if not self._is_current(key))
+        outdated = [key for key in self._copies.outdated() if key in self._projection.documents]
         conflict = self._clock() < self._conflict_until
         return Heartbeat(
             state="Conflict" if conflict else "Running",
@@ -250,8 +248,8 @@ class Writer:
             host=this_host(),
             writer=self._id,
             interval=INTERVAL,
-            outdated=(ALL,) if len(outdated) > MAX_OUTDATED else outdated,
-            index_version=self._cache.get(INDEX, _CachedDocument()).version,
+            outdated=(ALL,) if len(outdated) > MAX_OUTDATED else tuple(sorted(outdated)),
+            index_version=self._copies.get(INDEX).version,
             trigger=self._trigger,
             pages=0 if self._due_pages() else len(self._projection.pages),
         )
@@ -281,7 +279,7 @@ class Writer:
             # This bridge has led its swarm throughout, so the other writer leads another swarm.
             self._conflict_until = self._clock() + 2.5 * INTERVAL
         if stored.created != self._stored_heartbeat.created and not (is_ours and is_later):
-            self._cache, self._listed = {}, False  # another leader, or Vault was restored
+            self._forget_documents()  # another leader, or Vault was restored
         self._stored_heartbeat = stored
         self._send_heartbeat(path, stored.version)
 
@@ -295,71 +293,60 @@ class Writer:
     def _wanted(self, key: str) -> _Document | None:
         return self._projection.documents.get(key) or self._projection.pages.get(key)
 
-    def _is_current(self, key: str) -> bool:
-        cached, wanted = self._cache.get(key), self._wanted(key)
-        return bool(
-            cached and wanted and cached.until > self._clock() and cached.document == wanted
-        )
-
-    def _invalidate_oldest(self) -> None:
-        """Force a new read of the least recently read document: somebody may have deleted it."""
-        key = next((key for key in self._cache if self._wanted(key)), None)
-        if key:
-            self._cache[key] = _CachedDocument()
+    def _forget_documents(self) -> None:
+        self._copies.forget()
+        self._listed = False
 
     def _due_documents(self) -> dict[str, object]:
         wanted = self._projection.documents
-        due = (key for key in wanted if wanted[key] and not self._is_current(key))
-        return {key: wanted[key] for key in sorted(due, key=lambda key: -self._changed_at[key])}
+        return {key: wanted[key] for key in self._copies.outdated() if wanted.get(key)}
 
     def _due_pages(self) -> dict[str, object]:
-        pages = self._projection.pages
-        return {key: page for key, page in pages.items() if not self._is_current(key)}
+        pages, outdated = self._projection.pages, self._copies.outdated()
+        return {key: pages[key] for key in outdated if key in pages}
 
     def _write_document(self, key: str) -> None:
         wanted, path = self._wanted(key), self._folder + key
         assert wanted  # noqa: S101 - only those are due
-        cached = self._cache.pop(key, _CachedDocument())
-        self._cache[key] = _CachedDocument()  # a write without an answer may have been carried out
-        if cached.until <= self._clock():
+        copy = self._copies.get(key)
+        self._copies.put(key, Copy())  # a write without an answer may have been carried out
+        if copy.until <= self._clock():
             stored = self._store.read(path)
             # The remainder of a limited lifetime is unknown, so such a document is rewritten.
             document = parse(type(wanted), stored.data) if stored.lifetime == inf else None
-            cached = _CachedDocument(stored.version, document, inf)
-        if cached.document != wanted:
-            stored = self._send_document(path, wanted, cached.version)
-            cached = _CachedDocument(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
-        self._cache[key] = cached
+            copy = Copy(stored.version, document, inf)
+        if copy.document != wanted:
+            stored = self._send_document(path, wanted, copy.version)
+            copy = Copy(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
+        # Keep the projection's own object, which is quick to compare and takes no further memory.
+        self._copies.put(key, replace(copy, document=wanted))
 
     def _send_document(self, path: str, document: _Document, cas: int) -> Stored:
+        if isinstance(document, Page):
+            rows = [vars(row) for row in document.rows]  # `asdict` would copy each value
+            return self._store.write(path, packed({"pages": document.pages, "rows": rows}), cas)
         data = asdict(document)
-        if not isinstance(document, Page):
-            with suppress(TooManyStrings):  # plain if possible, for people and older readers
-                return self._store.write(path, data, cas)
+        with suppress(TooManyStrings):  # plain if possible, for people and older readers
+            return self._store.write(path, data, cas)
         return self._store.write(path, packed(data), cas)
 
     def _due_removals(self) -> dict[str, object]:
         # A surplus page stays: the policy allows no deletion there, and readers ignore it.
-        gone = self._cache.keys() - self._projection.documents.keys()
-        obsolete = (key for key in gone if key.startswith(SECRETS))
+        obsolete = (key for key in self._copies.unwanted() if key.startswith(SECRETS))
         return dict.fromkeys(obsolete if self._listed else [SECRETS])
 
     def _remove(self, key: str) -> None:
         if key != SECRETS:
-            self._cache[key] = _CachedDocument()
+            self._copies.put(key, Copy())
             self._store.delete(self._folder + key)
-            del self._cache[key]
+            self._copies.drop(key)
             return
         for name in self._store.names(self._folder + SECRETS):
             if not name.endswith("/"):
-                self._cache.setdefault(SECRETS + name, _CachedDocument())
+                self._copies.note_existence(SECRETS + name)
         self._listed = True
 
     # --- annotations -----------------------------------------------------------------------------
-
-    def _due_annotations(self) -> dict[Source, object]:
-        wanted = self._projection.annotations if self._annotation_key else {}
-        return {source: text for source, text in wanted.items() if text != self._annotation(source)}
 
     def _annotation(self, source: Source) -> str | None:
         """Return a path's annotation from the last poll, or from our patch if that came later."""
@@ -373,3 +360,4 @@ class Writer:
         text = self._projection.annotations[source]
         Documents(self._session, source.mount).annotate(source.place, self._annotation_key, text)
         self._patched[source] = text, self._clock()
+        del self._unannotated[source]

@@ -64,7 +64,7 @@ def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
     remove = encode.shell("docker", "service", "rm", service.name)
     step += f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
     step += f" {secret} if it is listed"
-    if any(service in users for users in swarm.services_by_alias.values()):
+    if not swarm.alias_by_id.keys().isdisjoint(service.docker_ids):
         step += "; the next deploy creates it again"
     else:
         step += "; or deploy its next run with `vault-bridge render`"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import zlib
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
@@ -16,6 +17,15 @@ MAX_PAGE = 192 * 1024
 """Bytes of JSON in a page. Escaping at most doubles them, and Consul's storage takes 512 KiB."""
 
 _MAX_MESSAGE = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class MeasuredRow:
+    """A row with the checksum of its secret's name, and its size in bytes."""
+
+    row: Row
+    checksum: int
+    size: int
 
 
 def row_of(name: str, status: SecretStatus) -> Row:
@@ -56,20 +66,29 @@ def unresolved_row(condition: Condition) -> Row:
 
 def paginate(rows: Sequence[Row]) -> dict[str, Page]:
     """Return the pages by path. A name alone chooses its page, so a change rewrites only one."""
-    sizes = [(zlib.crc32(ascii(row.secret).encode()), _size(row)) for row in rows]
+    return paginate_measured([measure(row) for row in rows])
+
+
+def measure(row: Row) -> MeasuredRow:
+    """Measure a row, which takes far longer than to put it on a page."""
+    return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _size(row))
+
+
+def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, Page]:
+    """Return the same as ``paginate``."""
     count = 1
-    while count < len(rows) and _largest_page(sizes, count) > MAX_PAGE:
+    while count < len(rows) and _largest_page(rows, count) > MAX_PAGE:
         count *= 2
     shares: list[list[Row]] = [[] for _ in range(count)]
-    for row, (checksum, _) in zip(rows, sizes, strict=True):
-        shares[checksum % count].append(row)
+    for measured in rows:
+        shares[measured.checksum % count].append(measured.row)
     return {f"{PAGES}{number}": Page(count, tuple(share)) for number, share in enumerate(shares)}
 
 
-def _largest_page(sizes: Sequence[tuple[int, int]], count: int) -> int:
+def _largest_page(rows: Sequence[MeasuredRow], count: int) -> int:
     totals = [0] * count
-    for checksum, size in sizes:
-        totals[checksum % count] += size
+    for measured in rows:
+        totals[measured.checksum % count] += measured.size
     return max(totals)
 
 

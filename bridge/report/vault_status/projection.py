@@ -38,12 +38,12 @@ from bridge.report.vault_status.documents import (
     Index,
     Page,
     Rollout,
-    Row,
     SecretStatus,
     ServiceStatus,
     TreeEntry,
     Version,
 )
+from bridge.report.vault_status.inputs import Inputs
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
 
@@ -80,49 +80,120 @@ def project(
     Args:
         requests: The setting ``vault.requests``, with which ``to_do`` names requests.
     """
-    inbox = advice.Requests(requests, configured.instance, world.swarm.pauses) if requests else None
-    secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
-    causes, hand_made = _causes(plan), hand_made_in_use(secrets.values(), world.swarm)
-    holds = _holds_of_rotations(plan)
-    documents: dict[str, SecretStatus | None] = {}
-    paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
-    summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
-    unresolved: dict[str, str] = {}
-    rows: list[Row] = []
-    for condition in plan.conditions:
-        name = condition.name
-        versions = world.swarm.mirrors_of(configured.instance, name)
-        if name not in secrets and not versions:
-            unresolved[name] = condition.reason
-            rows.append(pages.unresolved_row(condition))
-            continue
-        secret = _Secret(
-            condition,
-            secrets.get(name),
-            versions,
-            world,
-            causes.get(name),
-            holds=holds.get(name, ()),
-            requests=inbox,
+    return Projector().project(configured, world, plan, requests=requests)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class _Entry:
+    """One secret's share of a projection.
+
+    Attributes:
+        status, row: None while its source is unread.
+        annotated: Its source, if that is a KV path that exists.
+    """
+
+    status: SecretStatus | None
+    row: pages.MeasuredRow | None
+    paths: tuple[str, ...]
+    annotated: Source | None
+
+
+class Projector:
+    """Projects one cycle after another, and keeps the documents whose inputs have not changed.
+
+    Args:
+        annotates: Whether annotations are wanted.
+    """
+
+    def __init__(self, *, annotates: bool = True) -> None:
+        self._annotates = annotates
+        self._latest = Projection({}, {})
+        self._latest_inputs: object = None
+        self._shared_inputs: object = None
+        self._entries: dict[str, tuple[object, _Entry]] = {}
+
+    def project(
+        self,
+        configured: Desired,
+        world: World,
+        plan: Plan,
+        *,
+        requests: RequestSettings | None = None,
+    ) -> Projection:
+        """Return the same as ``project``; an unchanged result or document is the same object."""
+        inputs = Inputs(world, plan)
+        everything = configured, requests, inputs.of_everything()
+        if everything != self._latest_inputs:
+            self._update_entries(configured, world, plan, requests, inputs)
+            self._latest = self._assemble(configured, world, plan, requests)
+        self._latest_inputs = everything
+        return self._latest
+
+    def _update_entries(
+        self,
+        configured: Desired,
+        world: World,
+        plan: Plan,
+        requests: RequestSettings | None,
+        inputs: Inputs,
+    ) -> None:
+        swarm, instance = world.swarm, configured.instance
+        inbox = advice.Requests(requests, instance, swarm.pauses) if requests else None
+        secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
+        causes, holds = _causes(plan), _holds_of_rotations(plan)
+        hand_made = hand_made_in_use(secrets.values(), swarm)
+        shared = instance, requests, inputs.of_each_secret()
+        earlier = self._entries if shared == self._shared_inputs else {}
+        entries: dict[str, tuple[object, _Entry]] = {}
+        for condition in plan.conditions:
+            name = condition.name
+            desired, versions = secrets.get(name), swarm.mirrors_of(instance, name)
+            if desired is None and not versions:
+                continue
+            cause, own_holds = causes.get(name), holds.get(name, ())
+            by_hand = hand_made.get(name, ())
+            own = cause, own_holds, inputs.of_secret(condition, desired, versions, by_hand)
+            earlier_inputs, entry = earlier.get(name, (None, None))
+            if entry is None or own != earlier_inputs:
+                secret = _Secret(
+                    condition, desired, versions, world, cause, holds=own_holds, requests=inbox
+                )
+                entry = secret.entry(plan, by_hand)
+            entries[name] = own, entry
+        self._entries, self._shared_inputs = entries, shared
+
+    def _assemble(
+        self, configured: Desired, world: World, plan: Plan, requests: RequestSettings | None
+    ) -> Projection:
+        documents: dict[str, SecretStatus | None] = {}
+        paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
+        summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
+        unresolved: dict[str, str] = {}
+        rows: list[pages.MeasuredRow] = []
+        for condition in plan.conditions:
+            name = condition.name
+            if name not in self._entries:
+                unresolved[name] = condition.reason
+                rows.append(pages.measure(pages.unresolved_row(condition)))
+                continue
+            _, entry = self._entries[name]
+            documents[SECRETS + name] = entry.status
+            if entry.row:
+                rows.append(entry.row)
+            for path in entry.paths:
+                paths[path] += (name,)
+            if self._annotates and entry.status and entry.annotated:
+                summaries[entry.annotated][name] = entry.status
+        trees = tuple(
+            TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
+            for tree in configured.trees
         )
-        status = secret.status(plan, hand_made.get(name, ())) if secret.was_read else None
-        documents[SECRETS + name] = status
-        if status:
-            rows.append(pages.row_of(name, status))
-        for path in dict.fromkeys(secret.paths()):
-            paths[path] += (name,)
-        if status and secret.desired and isinstance(world.vault.at(secret.source), KvDocument):
-            summaries[secret.source][name] = status
-    trees = tuple(
-        TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
-        for tree in configured.trees
-    )
-    of_requests = _requests_document(world, requests)
-    return Projection(
-        {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
-        {source: _annotation(by_name) for source, by_name in summaries.items()},
-        pages.paginate(rows) if all(documents.values()) else {},
-    )
+        of_requests = _requests_document(world, requests)
+        return Projection(
+            {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
+            {source: _annotation(by_name) for source, by_name in summaries.items()},
+            pages.paginate_measured(rows) if all(documents.values()) else {},
+        )
 
 
 def _requests_document(world: World, requests: RequestSettings | None) -> dict[str, RequestsStatus]:
@@ -161,7 +232,10 @@ def _is_good_news(status: SecretStatus) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Secret:
-    """One secret in one cycle; ``desired`` is None if it has left the configuration."""
+    """One secret in one cycle; ``desired`` is None if it has left the configuration.
+
+    ``Inputs`` lists all that is read here, and in the modules that this calls.
+    """
 
     condition: Condition
     desired: DesiredSecret | None
@@ -184,6 +258,16 @@ class _Secret:
         document = self.world.vault.at(self.source)
         unknown = isinstance(document, Unreadable) and (document == NOT_YET or document.everywhere)
         return self.desired is None or not unknown
+
+    def entry(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> _Entry:
+        status = self.status(plan, hand_made) if self.was_read else None
+        exists = self.desired and isinstance(self.world.vault.at(self.source), KvDocument)
+        return _Entry(
+            status=status,
+            row=pages.measure(pages.row_of(self.condition.name, status)) if status else None,
+            paths=tuple(dict.fromkeys(self.paths())),
+            annotated=self.source if exists else None,
+        )
 
     def paths(self) -> Iterator[str]:
         """Yield the paths that it follows, and former ones whose value is still in use."""

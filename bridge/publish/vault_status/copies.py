@@ -1,0 +1,108 @@
+"""Tracks which status documents in Vault differ from the wanted ones, without going through all."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
+from math import inf
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """A document as stored in Vault, and the time until which this copy is trusted."""
+
+    version: int = 0
+    document: object = None
+    until: float = -inf
+
+
+class Copies:
+    """The writer's copies of the documents in Vault, by path below the instance.
+
+    Args:
+        clock: Monotonic seconds.
+    """
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._wanted: Mapping[str, object] = {}
+        self._copies: dict[str, Copy] = {}
+        self._outdated: dict[str, None] = {}
+        self._unwanted: set[str] = set()
+        self._first_expiry = inf
+
+    def want(self, documents: Mapping[str, object]) -> None:
+        """Set the documents that Vault should have; None is one that cannot be vouched for."""
+        previous, self._wanted = self._wanted, documents
+        new = [
+            key
+            for key, document in documents.items()
+            if document is None or document is not previous.get(key)
+        ]
+        self._compare((*new, *(previous.keys() - documents.keys())))
+        # Somebody may wait for a change. Nobody waits for the reads of a new leader.
+        changed = [
+            key
+            for key in new
+            if key in self._outdated and previous.get(key) not in (None, documents[key])
+        ]
+        self._outdated = dict.fromkeys(changed) | self._outdated
+
+    def outdated(self) -> Collection[str]:
+        """Return the wanted documents that Vault may not have, the latest changes first."""
+        if self._clock() >= self._first_expiry:
+            self._first_expiry = inf
+            self._compare(self._wanted)
+        return self._outdated.keys()
+
+    def unwanted(self) -> Collection[str]:
+        """Return the documents that Vault may have, and should not."""
+        return self._unwanted
+
+    def get(self, key: str) -> Copy:
+        """Return a copy; one that is not trusted if there is none."""
+        return self._copies.get(key, Copy())
+
+    def put(self, key: str, copy: Copy) -> None:
+        """Store a copy, as the most recent one."""
+        self._copies.pop(key, None)
+        self._copies[key] = copy
+        self._compare([key])
+
+    def note_existence(self, key: str) -> None:
+        """Record that Vault has a document."""
+        if key not in self._copies:
+            self.put(key, Copy())
+
+    def drop(self, key: str) -> None:
+        """Record that a document was deleted."""
+        del self._copies[key]
+        self._compare([key])
+
+    def distrust_oldest(self) -> None:
+        """Force a new read of the document that was read or written least recently."""
+        key = next((key for key in self._copies if self._wanted.get(key)), None)
+        if key:
+            self._copies[key] = Copy()
+            self._compare([key])
+
+    def forget(self) -> None:
+        """Drop all copies."""
+        self._copies, self._unwanted = {}, set()
+        self._compare(self._wanted)
+
+    def _compare(self, keys: Iterable[str]) -> None:
+        now = self._clock()
+        for key in keys:
+            copy, wanted = self._copies.get(key), self._wanted.get(key)
+            if copy and key not in self._wanted:
+                self._unwanted.add(key)
+            else:
+                self._unwanted.discard(key)
+            if copy and wanted and copy.until > now and copy.document == wanted:
+                self._outdated.pop(key, None)
+                self._first_expiry = min(self._first_expiry, copy.until)
+            elif key in self._wanted:
+                self._outdated.setdefault(key)
+            else:
+                self._outdated.pop(key, None)
