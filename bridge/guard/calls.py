@@ -14,6 +14,7 @@ from urllib.parse import parse_qsl
 from bridge import __version__
 from bridge.guard import shown
 from bridge.guard.engine import Engine
+from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, Outdated, Refused, Rule
 from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
 from bridge.guard.rules import Rules, new_baselines
@@ -36,15 +37,17 @@ def answer(
     content: bytes,
     *,
     record: Callable[[Write], None] = lambda _: None,
+    quota: TreeQuota | None = None,
 ) -> Any:
     """Return the JSON that answers a request, or an iterator of it for a stream.
 
     Args:
         target: The path with its query, as it was sent.
         record: Called with an allowed write before it is sent, so that no crash loses the record.
+        quota: The count of the trees' secrets from earlier requests.
 
     Raises:
-        Refused: It breaks a rule, and nothing was written.
+        Refused: It breaks a rule, and has changed nothing.
         EngineError: The engine gave an error, or no answer.
     """
     for right, handler in _HANDLERS.items():
@@ -59,6 +62,7 @@ def answer(
                 query=dict(parse_qsl(query)),
                 body=body,
                 record=record,
+                quota=quota or TreeQuota(),
             )
             return handler(call)
     raise Refused(Rule.CALL, f"the bridge needs no such {method} request")
@@ -81,6 +85,7 @@ class _Call:
     query: dict[str, str]
     body: object
     record: Callable[[Write], None]
+    quota: TreeQuota
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -123,13 +128,42 @@ class _Call:
         driver = field(self.body, str, "Templating", "Name")
         siblings = self._secrets_of(labels.get(SECRET, ""))
         self.rules.check_creation(DockerSecret("", name, 0, labels, driver), siblings.values())
-        if not siblings and not self.rules.is_listed(labels[SECRET]):
-            own = self._find_secrets(label=[f"{INSTANCE}={self.rules.instance}"])
-            self.rules.check_growth(own.values())
         spec: Json = {"Name": name, "Labels": labels, "Data": field(self.body, str, "Data")}
         if driver:
             spec["Templating"] = {"Name": driver}
-        return self._create("secret", spec)
+        if siblings or self.rules.is_listed(labels[SECRET]):
+            return self._create("secret", spec)
+        return self._create_first_in_tree(spec)
+
+    def _create_first_in_tree(self, spec: Json) -> Any:
+        name = spec["Labels"][SECRET]
+        if not self.quota.is_likely_to_fit(self.rules):
+            self._check_growth(name)
+            return self._create("secret", spec)
+        created = self._create("secret", spec)
+        try:
+            index = self._get(f"/secrets/{created['ID']}")["Version"]["Index"]
+            if not self.quota.confirm(self.rules, index):
+                self._check_growth(name)
+        except Refused:
+            # The quota was used up past this guard, since its latest request.
+            self.record(Write(write=Verb.REMOVE, object=f"secret {spec['Name']}"))
+            self.engine.call("DELETE", f"/secrets/{created['ID']}")
+            raise
+        except EngineError:
+            self.quota.forget()
+            raise
+        return created
+
+    def _check_growth(self, name: str) -> None:
+        """Count the trees' secrets, and refuse one of this name if the others fill the quota."""
+        self.quota.forget()
+        filters = json.dumps({"label": [f"{INSTANCE}={self.rules.instance}"]})
+        listed = self._get("/secrets", filters=filters)
+        others = [each for each in map(_docker_secret, listed) if each.labels.get(SECRET) != name]
+        self.rules.check_growth(others)
+        index = max((raw["Version"]["Index"] for raw in listed), default=0)
+        self.quota.record_count(self.rules, self.rules.room_in_trees(others) - 1, index)
 
     def update_secret(self) -> None:
         raw = self._get(f"/secrets/{self.object_id}")

@@ -52,6 +52,7 @@ class Rules:
         self._desired = desired
         self._max_versions = max_versions
         self._listed = {secret.name: secret for secret in desired.secrets}
+        self._most_in_trees = 2 * sum(tree.max_secrets for tree in desired.trees)
 
     def configured(self, name: str | None) -> list[DesiredSecret]:
         """Return the entry of a name, or else what each tree would make of it."""
@@ -100,11 +101,14 @@ class Rules:
 
     def check_growth(self, own: Iterable[DockerSecret]) -> None:
         """Allow a further secret of a tree. Paths that are gone keep their versions for a time."""
-        most = 2 * sum(tree.max_secrets for tree in self._desired.trees)
-        names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
-        if sum(bool(self.configured(name)) for name in names) >= most:
+        if self.room_in_trees(own) <= 0:
             remedy = "`forget` those that are gone, or raise `max_secrets`"
-            raise Refused(Rule.QUOTA, f"the trees have {most} secrets: {remedy}")
+            raise Refused(Rule.QUOTA, f"the trees have {self._most_in_trees} secrets: {remedy}")
+
+    def room_in_trees(self, own: Iterable[DockerSecret]) -> int:
+        """Return how many further secrets the trees may have."""
+        names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
+        return self._most_in_trees - sum(bool(self.configured(name)) for name in names)
 
     def check_removal(self, present: DockerSecret) -> None:
         """Allow it for the instance's own."""

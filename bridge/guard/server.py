@@ -20,6 +20,7 @@ import uvicorn
 from bridge.guard.calls import answer
 from bridge.guard.engine import Engine
 from bridge.guard.listener import is_abandoned, listening
+from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, NoAnswer, Refused, Rule
 from bridge.guard.rules import Rules
 from bridge.guard.writes import Verb, Write
@@ -56,6 +57,7 @@ class Guard:
 
     def __init__(self, rules: Rules, listen: Path, engine: str) -> None:
         self.rules = rules
+        self._quota = TreeQuota()
         self._engine = engine
         self._listen = listen
         self._threads = ThreadPoolExecutor(MAX_CONNECTIONS)
@@ -152,7 +154,9 @@ class Guard:
         try:
             if len(content) > MAX_BODY:
                 raise Refused(Rule.BODY, f"the body has over {MAX_BODY} bytes")  # noqa: TRY301
-            result = answer(self.rules, engine, method, target, content, record=record)
+            result = answer(
+                self.rules, engine, method, target, content, record=record, quota=self._quota
+            )
         except Refused as refusal:
             status, message = HTTPStatus.FORBIDDEN, shortened(str(refusal), _MAX_QUOTED)
             logger().warning(Event.GUARD_REFUSED, rule=refusal.rule, path=path, message=message)

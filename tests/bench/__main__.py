@@ -4,9 +4,20 @@ from __future__ import annotations
 
 from itertools import chain
 
-from tests.bench import bulk, evidence, growth, guard, rotation, scale, speed, turns
+from tests.bench import (
+    bulk,
+    evidence,
+    growth,
+    guard,
+    guard_reads,
+    rotation,
+    scale,
+    speed,
+    turns,
+    waiting,
+)
 from tests.bench.figures import print_table
 
 if __name__ == "__main__":
-    figures = (scale, speed, bulk, rotation, guard, turns, growth, evidence)
+    figures = (scale, speed, bulk, rotation, waiting, guard, guard_reads, turns, growth, evidence)
     print_table(chain.from_iterable(each.all_figures() for each in figures))
