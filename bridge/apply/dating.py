@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.apply.contents import Comparer, Data
+from bridge.apply.earlier import ReadVersion, version_reader
 from bridge.errors import ContentRefused, VaultError, VaultRefused
 from bridge.model.content.payload import render
 from bridge.model.cycle.actions import CreateSecret
@@ -14,19 +15,28 @@ from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import REMADE
 from bridge.servers.vault import Vault
-from bridge.sources.kinds import kind_of
 
 
 def date_content(
-    vault: Vault, comparer: Comparer, action: CreateSecret, data: Data
+    vault: Vault,
+    comparer: Comparer,
+    action: CreateSecret,
+    data: Data,
+    *,
+    read: ReadVersion | None = None,
 ) -> ContentDates | None:
-    """Return the dates of a new version; None if all its files are new."""
+    """Return the dates of a new version; None if all its files are new.
+
+    Args:
+        read: The reader that is shared with ``since_of``.
+    """
+    read = read or version_reader(vault)
     earlier, created = action.earlier_content, action.identity.created
     times: dict[str, str] = {}
     for file in data:
         if time := _time_in_swarm(comparer, action, file):
             times[file] = time
-    for file, time in (*_times_in_vault(vault, action, data), *_times_before_resync(action, data)):
+    for file, time in (*_times_in_vault(read, action, data), *_times_before_resync(action, data)):
         times[file] = min(times.get(file, time), time, key=instant)
     # A recreated version always gets dates: in the evidence they replace those of its first copy.
     if not times and REMADE not in action.labels:
@@ -59,12 +69,14 @@ def _time_in_swarm(comparer: Comparer, action: CreateSecret, file: str) -> str |
     return next((time for time, stored in candidates if comparer.holds(stored, file)), None)
 
 
-def _times_in_vault(vault: Vault, action: CreateSecret, data: Data) -> Iterator[tuple[str, str]]:
+def _times_in_vault(
+    read: ReadVersion, action: CreateSecret, data: Data
+) -> Iterator[tuple[str, str]]:
     """Yield each file with the time of the oldest version in Vault that gives the same bytes."""
     undated = action.content.by_file
     for identity in action.earlier_content.in_vault:
         try:
-            fields = kind_of(identity.source).read_version(vault, identity)
+            fields = read(identity)
         except VaultRefused:
             continue  # deleted since it was listed
         except VaultError:

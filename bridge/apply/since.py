@@ -3,29 +3,36 @@
 from __future__ import annotations
 
 from bridge.apply.contents import Data
+from bridge.apply.earlier import ReadVersion, version_reader
 from bridge.errors import ContentRefused, VaultError
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.since import Since
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
-from bridge.sources.kinds import kind_of
 
 
 def since_of(
-    vault: Vault, action: CreateSecret, data: Data, identical_id: str | None
+    vault: Vault,
+    action: CreateSecret,
+    data: Data,
+    identical_id: str | None,
+    *,
+    read: ReadVersion | None = None,
 ) -> Since | None:
     """Return the first of the consecutive versions with this content; None if none was mirrored.
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.
+        read: The reader that is shared with ``date_content``.
     """
     if action.preceding is None:
         return None
+    read = read or version_reader(vault)
     preceding, first = action.preceding, action.identity
     # A rotation and a patch between two polls leave the rotation's own version unmirrored.
     for version in action.unmirrored:
-        if not _has_content(vault, version, action, data):
+        if not _has_content(read, version, action, data):
             break
         first = version
     if identical_id == preceding.id and _directly_follows(first, preceding.identity):
@@ -38,9 +45,9 @@ def _directly_follows(version: Identity, other: Identity) -> bool:
     return same_life and version.version == other.version + 1
 
 
-def _has_content(vault: Vault, version: Identity, action: CreateSecret, data: Data) -> bool:
+def _has_content(read: ReadVersion, version: Identity, action: CreateSecret, data: Data) -> bool:
     try:
-        fields = kind_of(version.source).read_version(vault, version)
+        fields = read(version)
         files = render_files(fields, action.content) if fields else {}
     except (VaultError, ContentRefused):
         return False  # this must never hold up a rotation

@@ -1,0 +1,18 @@
+"""Reads the earlier versions in Vault with which a new version is compared."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache
+
+from bridge.model.versions.source import Identity
+from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
+
+ReadVersion = Callable[[Identity], Mapping[str, object] | None]
+"""Returns a version's fields, or None if its path was created again. Raises ``VaultError``."""
+
+
+def version_reader(vault: Vault) -> ReadVersion:
+    """Return a reader that gets each version once. It holds values, so keep it for one action."""
+    return cache(lambda identity: kind_of(identity.source).read_version(vault, identity))
