@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from bridge.model.text.times import moment
+from bridge.model.versions.labels import GOOD
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 
@@ -32,3 +34,16 @@ def test_next_service_starts_as_soon_as_the_engine_completes(lab: Lab, action: s
         eventually(lambda: state("first") == "completed")
         loop.step()
         assert lab.swarm.references(lab.name("second")) == {"db": lab.name("db_v1")}
+
+
+@pytest.mark.delivery
+def test_the_bake_overlaps_the_monitor(lab: Lab) -> None:
+    lab.settings(rollout={"bake": "12s"})
+    lab.secret("db", {"api": {"target": "db"}})
+    lab.service("api", replicas=1, update={"Monitor": 12 * 10**9})
+    lab.rotate("db")
+    lab.start().wait_for("good", docker_secret=lab.name("db_v1"))
+    update = lab.swarm.service(lab.name("api"))["UpdateStatus"]
+    good = lab.swarm.secret(lab.name("db_v1"))["Spec"]["Labels"][GOOD]
+    waited = moment(good) - moment(update["CompletedAt"])
+    assert -1 < waited < 11, "the label has whole seconds, and a second bake would take 12"

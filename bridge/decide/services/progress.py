@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.services.workers import NO_RUNS, Runs
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
-from bridge.model.swarm.service import MOVING, UNFINISHED, Service, Task, UpdateState
+from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, Task, UpdateState
 from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
 from bridge.model.swarm.view import SwarmView
 
@@ -230,7 +230,8 @@ def watched(service: Service, progress: Progress, before: Watch | None, now: flo
     same_tasks = len(progress.good) == len(before.good) and (
         before.good - progress.good <= progress.runs.regular
     )
-    steady = progress.converged and same_tasks
+    # The bake overlaps the engine's monitor, during which the update is still unfinished.
+    steady = same_tasks and _is_all_up(service, progress) and service.update not in PAUSED
     # A machine that dies takes its tasks with it, which is no evidence against the version.
     died = bool((before.good & progress.failed) - lost) and service.update not in MOVING
     return replace(
@@ -242,6 +243,11 @@ def watched(service: Service, progress: Progress, before: Watch | None, now: flo
         stuck=stuck,
         vanished=_count_vanished(progress, before),
     )
+
+
+def _is_all_up(service: Service, progress: Progress) -> bool:
+    """Return whether exactly the wanted tasks run, whether or not the update is finished."""
+    return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
 def _count_vanished(progress: Progress, before: Watch) -> dict[tuple[int, str], int]:
@@ -293,8 +299,8 @@ def settled_at(
 
     Its present tasks must have run for as long as ``Monitor``. The engine waits that long before it
     reports ``completed``, but with ``continue`` tasks may be younger, and a new swarm leader
-    reports it at once. So only the time since a task was last written counts, and only as far as
-    it has also passed on the bridge's own clock.
+    reports it at once. So the engine's word counts only if it has watched the youngest task for all
+    that time, and if the update has lasted as long on the bridge's own clock.
     """
     written = [task.written for task in tasks if task.id in watch.good]
     watched_by_engine = 0.0
@@ -302,8 +308,10 @@ def settled_at(
         watched_by_engine = max(
             0.0, service.update_completed - max(written, default=service.update_started)
         )
-    passed = now - memory.met_at(service.id, now, service.update_started)
-    return watch.since + max(0.0, service.monitor - min(watched_by_engine, passed))
+    up_since = watch.since
+    if watched_by_engine >= service.monitor:
+        up_since = min(up_since, memory.met_at(service.id, now, service.update_started))
+    return max(watch.since, up_since + service.monitor)
 
 
 def time_left(service: Service, watch: Watch, rollout: Rollout) -> float:
