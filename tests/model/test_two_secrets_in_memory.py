@@ -268,6 +268,7 @@ def test_a_version_gets_a_second_try_only_if_another_secret_may_cure_the_service
     paused: bool, tries: int
 ) -> None:
     pair = Pair("pause")
+    pair.desired = replace(pair.desired, rollout=Rollout(bake=11.0, timeout=20.0))
     sent: list[Json] = []
     pair.swarm.seen_update = lambda _id, _before, after: sent.append(after)
     if paused:
