@@ -2,7 +2,8 @@
 
 ``make bench`` prints the time from `vault kv put` until the engine reports the update as completed.
 By hand means: write the value, create a Docker secret, `docker service update`. A running bridge
-must first notice the value; the rest is Swarm's own update in both cases.
+must first notice the value; the rest is Swarm's own update in both cases. The second figure ends at
+exit 0 of ``wait``, so it includes the default bake.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import partial
 from statistics import median
 
 from tests.bench.figures import Figure, print_table
+from tests.bench.subject import vault_as_init_writes
+from tests.bench.waiting import BAKE, wait
 from tests.support.lab import Json, Lab
 from tests.support.processes import PATIENCE, RunDirectory
 from tests.support.swarm import PrivateSwarm
@@ -53,6 +57,28 @@ def seconds_by_bridge(lab: Lab, order: str, rotations: int, poll: Json | None = 
         bridge.wait_for("good", docker_secret=_secret(lab, version))
     assert bridge.stop() == 0
     return median(durations)
+
+
+def _seconds_with_wait(lab: Lab, order: str, rotations: int) -> tuple[float, float]:
+    """Return the median seconds until the update is completed, and until ``wait`` has exited.
+
+    The bridge has an alias, the status in Vault and the default bake, as `init` writes them.
+    """
+    lab.settings(poll={})
+    lab.secret("db", {_SERVICE: {"target": "db"}}, alias=True)
+    lab.rotate("db")
+    lab.sync()
+    _deploy(lab, order)
+    lab.settings(vault=vault_as_init_writes(lab), rollout={}, retain={})
+    bridge = lab.start()
+    bridge.wait_for("good", docker_secret=_secret(lab, 1))
+    completed, confirmed = [], []
+    for version in range(2, rotations + 2):
+        began = time.time()
+        completed.append(_timed(lab, partial(lab.rotate, "db"), version))
+        confirmed.append(wait(lab, "db") - began)
+    assert bridge.stop() == 0
+    return median(completed), median(confirmed)
 
 
 def _secret(lab: Lab, version: int) -> str:
@@ -101,33 +127,35 @@ def _is_rolled(lab: Lab, version: int) -> bool:
 
 def all_figures(rotations: int = ROTATIONS) -> Iterator[Figure]:
     """Measure rotations in both orders, by a bridge and by hand."""
-    directory = RunDirectory()
-    swarm = PrivateSwarm(directory.path / "swarm")
-    vault = VaultServer(directory.path / "vault")
-    vault.start()
-    try:
+    with (
+        closing(RunDirectory()) as directory,
+        closing(PrivateSwarm(directory.path / "swarm")) as swarm,
+        closing(VaultServer(directory.path / "vault")) as vault,
+    ):
+        vault.start()
         for order in ORDERS:
-            durations = []
-            for name, measure in (("hand", seconds_by_hand), ("bridge", seconds_by_bridge)):
-                folder = directory.path / f"{name}-{order}"
-                folder.mkdir()
-                lab = Lab(folder, swarm, vault)
-                try:
-                    durations.append(measure(lab, order, rotations))
-                finally:
-                    lab.close()
+            folder = directory.path / order
+            folder.mkdir()
+            with closing(Lab(folder, swarm, vault)) as lab:
+                by_hand = seconds_by_hand(lab, order, rotations)
+            with closing(Lab(folder, swarm, vault)) as lab:
+                completed, confirmed = _seconds_with_wait(lab, order, rotations)
             yield Figure(
                 what=f"a rotation, {REPLICAS} replicas, {order}",
-                ours=durations[1],
+                ours=completed,
                 unit="s",
                 limit=1.15,
                 control="typed by hand",
-                theirs=durations[0],
+                theirs=by_hand,
             )
-    finally:
-        vault.close()
-        swarm.close()
-        directory.close()
+            yield Figure(
+                what="the same until `wait` exits, with the bake",
+                ours=confirmed,
+                unit="s",
+                limit=round(1 + BAKE / by_hand, 1),
+                control="typed by hand, without a bake",
+                theirs=by_hand,
+            )
 
 
 def main() -> None:

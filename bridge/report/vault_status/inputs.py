@@ -90,10 +90,14 @@ class Inputs:
             swarm.tasks_by_secret.get(version_id),
             self._of_services(swarm.services_by_secret.get(version_id, ())),
             [swarm.service_by_id.get(service_id) for service_id in version.asides],
-            [file for file in version.files.values() if file.id in swarm.standing_in_files],
+            self._standing_in(version) if swarm.standing_in_files else [],
             in_use,
             self._secrets_by_identity.get(version.identity) if is_used_elsewhere else None,
         )
+
+    def _standing_in(self, version: SecretVersion) -> list[str]:
+        files = version.files.values()
+        return [file.id for file in files if file.id in self._swarm.standing_in_files]
 
     @cached_property
     def _identities_in_use(self) -> Mapping[Source, frozenset[Identity]]:
