@@ -6,14 +6,12 @@ record. Once the faults stop, each secret has one database user, which all its s
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.leased import Gone
@@ -36,6 +34,7 @@ from tests.model.leased import (
     LeasedMachine,
 )
 from tests.model.promises import held_by, ids
+from tests.model.retry_budget import HOUR, TRIES, Rotation, Try
 from tests.model.runs import in_batches, run, run_batch
 from tests.model.status import Status
 from tests.support.fakes import LATE, POISON
@@ -70,8 +69,7 @@ class LeasedModel(LeasedMachine):
         self._few_at: dict[str, float] = {}
         self._outage_at = 0.0
         self._newest: dict[str, SecretVersion] = {}
-        self._failures: Counter[str] = Counter()
-        self._last_tries: Counter[str] = Counter()
+        self._rotations: dict[str, Rotation] = {}
 
     # --- invariants ------------------------------------------------------------------------------
 
@@ -205,38 +203,52 @@ class LeasedModel(LeasedMachine):
         for version_id in over - self._had_successor.keys():
             version = self.look().mirror_by_id[version_id]
             self._had_successor[version_id] = self.has_successor(version)
+        self.retries_stay_below_the_ceiling()
+
+    def retries_stay_below_the_ceiling(self) -> None:
+        """I11: add each new generation to its rotation, which checks the ceiling."""
+        issued = self.new_generations()
+        retried = {name for name in issued if self.is_retried(name)}
+        for name, newest in issued.items():
+            if name not in retried:
+                self._rotations[name] = Rotation(TIMEOUT, [Try(at=self.clock())])
+            else:
+                retry = self.what_is_at_stake(newest)
+                shares_an_update = retry.locked_out and issued.keys() - retried  # I17
+                if not shares_an_update:
+                    self._rotations[name].add(retry)
+            self.requested.discard(name)
+            self._newest[name] = newest
+        for name, known in self._newest.items():  # it may be removed as its successor is issued
+            self._newest[name] = self.look().mirror_by_id.get(known.id, known)
+
+    def new_generations(self) -> dict[str, SecretVersion]:
+        """Return the generations that were issued since the last check, by secret."""
+        issued = {}
         for name in filter(self.is_issued_by_us, LEASED):
             own, former = self.look().mirrors_of("default", name), self._newest.get(name)
-            if former and own[0].order > former.order:
-                marks = {mark.by for mark in former.asides.values() if not former.good}
-                self._failures[name] = self._failures[name] + 1 if marks & FAILURES else 0
-                if marks & {By.FAILURE, By.SERVICE} and name not in self.requested:
-                    self.the_retry_is_within_the_budget(former, own[1:])
-                self.requested.discard(name)
-            if own:
-                self._newest[name] = own[0]
+            if own and (former is None or own[0].order > former.order):
+                issued[name] = own[0]
+        return issued
 
-    def the_retry_is_within_the_budget(
-        self, failed: SecretVersion, own: Collection[SecretVersion]
-    ) -> None:
-        """I11: three in a row, three more before an expiry, one for each timeout in a lockout."""
-        now, used, failures = self.clock(), self.in_use(), self._failures[failed.secret]
-        valid = [version for version in own if self.is_valid(version)]
-        locked_out = any(m.id in used for m in own if m not in valid)
-        locked_out |= all(m.asides and not m.good for m in valid if m.id != failed.id)
-        if locked_out and now // TIMEOUT > failed.created // TIMEOUT:
-            return
-        if locked_out and self.another_is_issued(failed.secret):
-            return  # I17: they share the update
-        if failed.leased.crashes and now - failed.created >= 1200 * 2 ** (failed.leased.tries - 1):
-            return  # I17: the tries for a crash loop become rarer, and never end
-        if failures < 3 and now - failed.created >= TIMEOUT:
-            return
-        lasting = [m for m in own if m in valid or self.is_lost_unnoticed(m)]
-        expiring = [m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1]
-        assert any(self._last_tries[key] < 3 for key in expiring), (failed, self.plan)
-        if failures >= 3:
-            self._last_tries[min(expiring, key=self._last_tries.__getitem__)] += 1
+    def is_retried(self, name: str) -> bool:
+        """Return whether a secret's new generation follows a failed one, without a request."""
+        former = self._newest.get(name)
+        if former is None or former.good or name in self.requested:
+            return False
+        return any(mark.by in FAILURES for mark in former.asides.values())
+
+    def what_is_at_stake(self, newest: SecretVersion) -> Try:
+        """Return a retry, with the state of the secret's earlier credentials in Vault."""
+        now, failed = self.clock(), self._newest[newest.secret]
+        earlier = self.look().mirrors_of("default", newest.secret)[1:]
+        valid = [version for version in earlier if self.is_valid(version)]
+        lasting = [m for m in earlier if m in valid or self.is_lost_unnoticed(m)]
+        expiring = {m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1}
+        invalid = {version.id for version in earlier if version not in valid}
+        can_return = any(m.good or not m.asides for m in valid if m.id != failed.id)
+        locked_out = bool(invalid & self.in_use()) or not can_return
+        return Try(at=now, expiring=frozenset(expiring), locked_out=locked_out)
 
     def certain_until(self, version: SecretVersion) -> float:
         """Return how long a credential can be kept, as far as the bridge can tell.
@@ -249,12 +261,6 @@ class LeasedModel(LeasedMachine):
         if is_former and (not self.leases.has_role(life.role) or life.granted < version.leased.ttl):
             return life.ends
         return life.started + life.longest
-
-    def another_is_issued(self, name: str) -> bool:
-        """Tell whether this cycle issues a generation of another secret of service ``b``."""
-        assert self.plan
-        actions = (action for chain in self.plan.chains for action in chain)
-        return any(isinstance(a, MintGeneration) and a.secret != name for a in actions)
 
     def tick(self) -> None:
         if not self.good_cycles or self.good_cycles[-1] < self.clock() - LONGEST_PAUSE:
@@ -582,6 +588,40 @@ def test_retries_for_a_crashing_service_are_bounded_before_the_maximum_expiry() 
     tries = model.look().mirrors_of("default", "db")[0].identity.version - 1
     assert 3 < tries <= 6
     model.teardown()
+
+
+LONG_ILLNESS = [300, pytest.param(HOUR, marks=pytest.mark.acceptance)]
+
+
+def issued_for(model: LeasedModel, name: str) -> int:
+    return sum(lease.role == name for lease in model.leases.history.values())
+
+
+@pytest.mark.parametrize("seconds", LONG_ILLNESS)
+def test_tries_stop_while_a_failing_service_has_a_valid_credential(seconds: int) -> None:
+    """I11."""
+    model = at_rest(["rollback", "rollback"])
+    before = issued_for(model, "mq")
+    model.falls_ill("b")
+    model.rotate("mq", "", "")
+    model.seconds_pass(seconds)
+    assert issued_for(model, "mq") - before == TRIES
+
+
+@pytest.mark.parametrize("seconds", LONG_ILLNESS)
+def test_tries_in_a_lockout_are_spaced_and_go_on_until_the_service_recovers(seconds: int) -> None:
+    """I11 and I17."""
+    model = at_rest(["rollback", "rollback"], crashes=True)
+    before = issued_for(model, "mq")
+    model.falls_ill("b")
+    model.somebody_revokes("mq", back=0, custody=False)
+    model.seconds_pass(seconds)
+    assert issued_for(model, "mq") - before <= TRIES + seconds / TIMEOUT
+    model.all_are_cured()
+    model.seconds_pass(int(RECOVERY))
+    view = model.look()
+    assert all(model.is_valid(view.mirror_by_id[i]) for i in view.service_by_name["b"].secret_ids)
+    assert len(model.running(model.ids["b"])) == 3
 
 
 def test_generations_that_an_operator_rolled_back_do_not_pile_up(model: LeasedModel) -> None:
