@@ -174,14 +174,17 @@ def instructions(action: Callable[[], object]) -> int:
     """Return how many bytecode instructions an action runs."""
     count = 0
 
-    def trace(frame: FrameType, event: str, _argument: Any) -> Callable[..., Any]:
+    def on_instruction(_frame: FrameType, _event: str, _argument: Any) -> None:
+        """Python calls this millions of times, so it does nothing else. A return counts as one."""
         nonlocal count
+        count += 1
+
+    def on_call(frame: FrameType, _event: str, _argument: Any) -> Callable[..., Any]:
         frame.f_trace_opcodes, frame.f_trace_lines = True, False
-        count += event == "opcode"
-        return trace
+        return on_instruction
 
     before = sys.gettrace()
-    sys.settrace(trace)
+    sys.settrace(on_call)
     try:
         action()
     finally:

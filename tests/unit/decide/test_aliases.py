@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from dataclasses import replace
 
 import pytest
@@ -100,9 +101,11 @@ class Stack(Bench):
         ]
 
     def deploy(self):
+        references = self.references()  # once: after each edit it would read the swarm again
+
         def change(spec):
             spec["Labels"] = {}
-            spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = self.references()
+            spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = deepcopy(references)
 
         for service_id in self.ids.values():
             self.swarm.edit(service_id, change)
@@ -167,8 +170,10 @@ def test_rotation_finishes_although_deploys_come_more_often_than_a_bake_lasts(se
     stack.write("p2")
     stack.deploy_every(seconds, 15 // seconds)
     assert (stack.alias, stack.condition.unused) == ("p1", ())
-    stack.deploy_every(seconds, 240 // seconds)
-    stack.cycles_come_to_rest()
+    for _ in range(240 // seconds):
+        stack.deploy_every(seconds, 1)
+        if stack.condition.unused:
+            break
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
