@@ -13,6 +13,7 @@ from unittest.mock import patch
 
 from bridge.guard import calls, shown
 from bridge.guard.engine import Engine
+from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, Refused
 from bridge.guard.rules import Rules
 from bridge.guard.server import MAX_BODY
@@ -108,6 +109,7 @@ class GuardedWrites:
             query={"version": str(index)},
             body=json.loads(content),
             record=lambda _: None,
+            quota=TreeQuota(),
         )
         if len(content) > MAX_BODY:
             self._fail(AssertionError(f"the guard would refuse the size of {right}"))
