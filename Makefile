@@ -10,17 +10,19 @@ STAMP := $(VENV)/.installed
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
 # when it is free.
 PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
-# `house` runs these, so `all-tests` leaves them out: the checks of the code, and the unit tests of the
+# `house` runs these, so `main-tests` leaves them out: the checks of the code, and the unit tests of the
 # core, with branch coverage. What operators are told of their commands is decided there, too.
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
 	tests/unit/operate/test_from_vault.py
 HOUSE := tests/house $(CORE)
+# What a plain `pytest` selects. An option -m replaces the one in pyproject.toml, so it repeats this.
+SHORT := not acceptance and not engines and not delivery and not backends
 
 # Let Python write bytecode even if the caller forbids it: hundreds of processes import the same modules.
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground test all-tests collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines chaos bench docs docs-site lock image clean
+.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines chaos bench docs docs-picture docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -52,15 +54,24 @@ demo playground:
 	@$(MAKE) --silent $(PIP_STAMP)
 	@$(BIN)/python -m demo $(if $(filter playground,$@),--shell)
 
-test: $(STAMP) ## Run linters, type checks, unit tests, and the tests on real servers
+quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a minute
+	@$(MAKE) --no-print-directory --jobs=3 types quick-tests lint contracts
+
+quick-tests: $(STAMP)
+	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow"
+
+test: $(STAMP) ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
-	@$(MAKE) --no-print-directory --jobs=2 all-tests types house
+	@$(MAKE) --no-print-directory --jobs=3 main-tests house types
 
-all-tests: $(STAMP)
-	$(PYTEST) $(HOUSE:%=--ignore %) --ignore tests/model
+main-tests: $(STAMP)
+	$(PYTEST) -n 5 $(HOUSE:%=--ignore %) --ignore tests/model -m "main_feature or ($(SHORT) and not servers)"
 
-unit: $(STAMP) ## Run only the tests that need no server
-	$(BIN)/python -m pytest tests/unit
+test-servers: $(STAMP) ## Run the other tests of the bridge and its commands on real servers
+	$(PYTEST) --ignore tests/unit --ignore tests/model -m "$(SHORT) and servers and not main_feature"
+
+unit: $(STAMP) ## Run all unit tests
+	$(BIN)/python -m pytest -n auto tests/unit
 
 collected: $(STAMP)
 	@# Compile the tests once, for all processes. Errors are reported when the tests run.
@@ -87,7 +98,7 @@ test-models: $(STAMP) ## Check the invariants on fake servers, with scripted and
 	$(PYTEST) -n auto tests/model
 
 test-delivery: recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
-	$(PYTEST) -m "delivery and not acceptance"
+	$(PYTEST) -m "delivery and not acceptance and not main_feature"
 
 ON_GUARD ?= tests/integration/test_rotation.py \
 	tests/integration/test_failure.py::test_failed_takeover_rolls_back_to_the_hand_made_secret \
@@ -165,6 +176,9 @@ bench: $(STAMP) ## Measure what the bridge costs, and that no request or login f
 
 docs: $(STAMP) ## Generate the reference pages
 	@$(BIN)/python docs/generate.py
+
+docs-picture: $(STAMP) ## Take the picture of the status page again; needs chromium
+	@$(BIN)/python -m docs.status_picture
 
 SITE := build/site-tools
 docs-site: ## Build the documents as a site, in build/site; broken links are errors

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import settings
 
 from bridge.model.swarm.engine_rights import RIGHTS
+from tests.selections import marks_of
 from tests.support.database import Database
 from tests.support.haproxy import FilteringProxy
 from tests.support.lab import Lab
@@ -44,6 +45,12 @@ _LONGEST_FIRST = (
     "page",
     "unit",
 )
+
+
+def pytest_itemcollected(item: pytest.Function) -> None:
+    """Add the marks by which the targets of `make` select."""
+    for mark in marks_of(item):
+        item.add_marker(mark)
 
 
 @pytest.hookimpl(trylast=True)

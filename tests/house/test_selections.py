@@ -1,0 +1,15 @@
+"""A test that is renamed or moved does not leave `make test` or join `make quick` unnoticed."""
+
+from __future__ import annotations
+
+from tests.house.source import ROOT
+from tests.selections import MAIN_FEATURES, SLOW_UNIT_TESTS
+
+
+def test_the_test_of_each_main_feature_exists() -> None:
+    for file, name in MAIN_FEATURES.items():
+        assert f"\ndef {name}(" in (ROOT / "tests/integration" / file).read_text(), file
+
+
+def test_each_slow_file_exists() -> None:
+    assert [file for file in SLOW_UNIT_TESTS if not (ROOT / "tests/unit" / file).exists()] == []

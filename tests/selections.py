@@ -1,0 +1,62 @@
+"""The marks that divide the tests among `make quick`, `make test` and `make test-servers`.
+
+Each target takes the tests with a mark, and the next takes those without it. So a new test runs
+without an entry here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+MAIN_FEATURES = {
+    # The sources
+    "test_rotation.py": "test_rotations_reach_every_task_with_one_update_each",
+    "test_leases.py": "test_no_login_is_refused_and_the_former_user_is_dropped",
+    "test_static_pairs.py": "test_roles_take_turns_and_no_login_is_refused",
+    "test_certificates.py": "test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate",
+    "test_any_engine.py": "test_credential_is_rotated_and_the_former_one_expires",
+    "test_trees.py": "test_tree_mirrors_requested_paths_and_keeps_deleted_ones",
+    # Rollouts; the failure is also notified
+    "test_failure.py": "test_a_failure_that_one_bridge_has_reported_recovers_under_the_next",
+    "test_several_files.py": "test_files_move_fail_and_are_pruned_together",
+    "test_aliases.py": "test_a_hand_made_secret_is_replaced_only_after_adopt",
+    "test_waves.py": "test_a_wrong_version_reaches_the_canary_alone",
+    "test_jobs.py": "test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias",
+    # Setting it up and running it
+    "test_first_start.py": "test_configuration_from_init_mirrors_and_rolls",
+    "test_check.py": "test_the_printed_policy_is_enough_and_nothing_more",
+    "test_guard.py": "test_references_change_only_as_configured",
+    "test_leader.py": "test_stopping_leader_hands_over_at_once",
+    # What operators do and see
+    "test_operators.py": "test_rollback_lasts_until_a_newer_version",
+    "test_http.py": "test_page_and_metrics_show_the_phase_of_each_rollout",
+    "test_status_in_vault.py": "test_wait_reports_good_failed_and_held_rotations_and_a_killed_bridge",  # noqa: E501
+    "test_evidence.py": "test_evidence_of_a_rotation_and_of_a_failure",
+}
+"""One test of each main feature, by its file in ``tests/integration``."""
+
+SLOW_UNIT_TESTS = frozenset(
+    (
+        "decide/test_aliases.py",
+        "test_growth.py",
+    )
+)
+"""The files in ``tests/unit`` that `make quick` leaves to `make test`."""
+
+
+def marks_of(test: pytest.Function) -> Iterator[str]:
+    """Yield those of the marks ``servers``, ``main_feature`` and ``slow`` that a test gets."""
+    path = test.nodeid.partition("::")[0].removeprefix("tests/")
+    folder, _, file = path.partition("/")
+    if folder == "unit":
+        if file in SLOW_UNIT_TESTS:
+            yield "slow"
+        return
+    # Every server keeps its files in `run_directory`. Contract tests ask for theirs as they run.
+    if "run_directory" in test.fixturenames or folder == "contract":
+        yield "servers"
+    is_listed = folder == "integration" and MAIN_FEATURES.get(file) == test.originalname
+    if is_listed and not test.get_closest_marker("acceptance"):
+        yield "main_feature"
