@@ -89,7 +89,7 @@ class Inputs:
             version_id in self._plan.unconfirmed,
             swarm.tasks_by_secret.get(version_id),
             self._of_services(swarm.services_by_secret.get(version_id, ())),
-            [swarm.service_by_id.get(service_id) for service_id in version.asides],
+            [swarm.service_by_id.get(service_id) for service_id in version.quarantined_for],
             self._standing_in(version) if swarm.standing_in_files else [],
             in_use,
             self._secrets_by_identity.get(version.identity) if is_used_elsewhere else None,

@@ -70,6 +70,14 @@ def adding(**objects):
     return change
 
 
+def replacing(new):
+    def change(world):
+        secrets = (new if secret.id == new.id else secret for secret in world.swarm.secrets)
+        return swarm_with(secrets=tuple(secrets))(world)
+
+    return change
+
+
 def api_with(**fields):
     def change(world):
         services = [replace(s, **fields) if s.name == "api" else s for s in world.swarm.services]
@@ -124,6 +132,10 @@ CHANGES = {
     "a foreign secret": adding(secrets=[foreign("own")]),
     "an alias": adding(secrets=[alias("db", "id-db_v2")]),
     "an alias of the former version": adding(secrets=[alias("db", "id-db_v1")]),
+    "the mark is withdrawn": replacing(secret_of(1, labels=BAKED)),
+    "a service on an earlier hand-made secret": adding(
+        secrets=[foreign("db_v0")], services=[service_of("user5", "db_v0")]
+    ),
     "no replicas": api_with(desired_tasks=0),
     "a job": api_with(kind=Kind.GLOBAL, runs_once=True),
     "a rollback target": api_with(previous=frozenset({"id-db_v1"})),
@@ -184,6 +196,21 @@ def test_changes_of_a_credential_show():
     }
     must_agree(desired, world, plan, cycles)
     must_agree(desired, world, lost, {"past its end": (swarm_with(as_of=NOW + 1e5)(world), lost)})
+
+
+def test_a_version_that_expires_is_no_longer_advised():
+    desired = desired_of("api")
+    failed = {aside_label("id-api"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
+    secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=failed)]
+    world = world_of(first_deleted_at(NOW + 50), secrets, [service_of("api", "db_v1")])
+    plan = plan_of(desired, world)
+    must_agree(desired, world, plan, {"later": (CHANGES["Vault is read later"](world), plan)})
+
+
+def test_a_task_with_an_adopted_value_shows_when_its_secret_is_removed():
+    world = CHANGES["a task with a secret that is gone"](CHANGES["an alias"](rotated()))
+    plan = plan_of(DESIRED, world)
+    must_agree(DESIRED, world, plan, {"there": (CHANGES["a foreign secret"](world), plan)})
 
 
 def test_only_what_a_change_touches_is_projected_again():
