@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping
+from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
@@ -15,6 +16,9 @@ Verdicts = Mapping[tuple[str, str], Verdict]
 """Verdicts by instance and secret; an empty name means all of them."""
 
 PERIOD = 1.0
+
+SHORT_PERIOD, SHORT_FOR = 0.25, 2.0
+"""Seconds between two polls after a verdict that is about to change, and for how long."""
 
 _FINAL_AFTER = {Result.DONE: 0.0, Result.SKIPPED: 0.0, Result.HELD: 3.0, Result.AWAY: 30.0}
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
@@ -31,16 +35,20 @@ def follow(
     deadline = clock() + timeout
     previous: Verdicts = {}
     since: dict[tuple[tuple[str, str], Result], float] = {}
+    hurry_until = -inf
     while True:
         try:
-            verdicts, pause = poll(), PERIOD
+            verdicts, pause = poll(), 0.0
         except VaultUnreachable as error:
             verdicts = {("", ""): Verdict(Result.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
         for key, verdict in verdicts.items():
             if key not in previous or previous[key].message != verdict.message:
                 show(_line(key, verdict))
+                if verdict.is_imminent:
+                    hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
+        pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
             (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
             for key, verdict in verdicts.items()

@@ -20,6 +20,9 @@ from bridge.servers.vault import Vault
 TICK = 0.5
 """Seconds between two rounds of writes; only the latest cycle in between is written."""
 
+GAP = 0.1
+"""The shorter pause before a cycle that leaves nothing to do, since ``wait`` may wait for it."""
+
 
 class VaultStatus:
     """Writes the status while this bridge leads.
@@ -49,6 +52,8 @@ class VaultStatus:
         """Hand a cycle to the worker thread."""
         if self._worker:
             self._worker.cycles.append((report, self._worker.configuration, boot_clock()))
+            if report.plan and report.plan.finished:
+                self._worker.wakeup.set()
 
     def close(self, patience: float = 1.0) -> None:
         """Finish pending writes within ``patience`` seconds, then mark the heartbeat as stopped."""
@@ -72,6 +77,7 @@ class _Worker(threading.Thread):
         super().__init__(name="vault status", daemon=True)
         self.configuration = configuration
         self.cycles: deque[tuple[CycleReport, Configuration, float]] = deque(maxlen=1)
+        self.wakeup = threading.Event()
         self._vault, self._log = vault, log
         self._writer = Writer(vault.session, settings, configuration.desired.instance, log)
         self._stopping = threading.Event()
@@ -81,12 +87,15 @@ class _Worker(threading.Thread):
     def stop(self, timeout: float) -> None:
         self._deadline = boot_clock() + timeout
         self._stopping.set()
+        self.wakeup.set()
         self.join(timeout + 1.0)
 
     def run(self) -> None:
-        has_more = False
-        while not self._stopping.wait(0 if has_more else TICK):
+        while not self._stopping.is_set():
+            self.wakeup.clear()
             has_more = self._write_round()
+            if not has_more and not self._stopping.wait(GAP):
+                self.wakeup.wait(TICK - GAP)
         while self._write_round() and boot_clock() < self._deadline:
             pass
         self._writer.resign("Stopped", "the bridge has exited")

@@ -75,6 +75,7 @@ class Verdict:
         reached: Whether all tasks have the version, so that only the former value is awaited.
         frees: The words for the value that may be revoked now, such as ``v6``; else empty.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
+        is_imminent: Whether another verdict usually follows within moments.
     """
 
     result: Result
@@ -85,6 +86,7 @@ class Verdict:
     reached: bool = field(default=False, kw_only=True)
     frees: str = field(default="", kw_only=True)
     keep_former: bool = field(default=True, kw_only=True)
+    is_imminent: bool = field(default=False, kw_only=True)
 
 
 UPDATING = Verdict(
@@ -171,7 +173,8 @@ def judge(goal: Goal, instance: Instance) -> dict[str, Verdict]:
     }
     if not instance.answered and (verdicts or any(_covering_trees(goal.path, index))):
         to_do = f"{OPERATORS}: see whether it runs, and logs `trigger_unreadable`"
-        return {"": Verdict(Result.UNCONFIRMED, "the bridge has not answered yet", to_do)}
+        message = "the bridge has not answered yet"
+        return {"": Verdict(Result.UNCONFIRMED, message, to_do, is_imminent=True)}
     return verdicts
 
 
@@ -345,7 +348,7 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
     if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
         verdict = _verdict_from_status(Result.HELD if held else Result.ROLLING, status)
-        return replace(verdict, reached=True)
+        return replace(verdict, reached=True, is_imminent=not held)
     frees = _replaced_value(goal, status) if former == "unused" or _was_pruned(status) else ""
     rotation = status.since.version if status.since else None
     if former == "unchanged" and not changed:

@@ -1,0 +1,15 @@
+"""``wait`` polls more often for a moment when the next verdict is near."""
+
+from __future__ import annotations
+
+from bridge.cli.wait.follow import PERIOD, SHORT_FOR, SHORT_PERIOD, follow
+from bridge.report.vault_status.verdict import Result, Verdict
+
+
+def test_an_answer_that_does_not_come_is_polled_at_the_usual_pace():
+    slept = []
+    verdicts = {("", ""): Verdict(Result.UNCONFIRMED, "no answer yet", is_imminent=True)}
+    follow(
+        lambda: verdicts, SHORT_FOR + 3 * PERIOD, lambda _: None, lambda: sum(slept), slept.append
+    )
+    assert slept == [SHORT_PERIOD] * int(SHORT_FOR / SHORT_PERIOD) + [PERIOD] * 3
