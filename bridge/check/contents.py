@@ -172,7 +172,7 @@ def _check_value(vault: Vault, identity: Identity, secrets: Places) -> Iterator[
         yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
         return
     if fields is None:
-        message = f"{source} was written again while it was looked at: check it once more"
+        message = f"{source} changed during the check: check it once more"
         yield Finding(Level.NOTE, ", ".join(secrets), message)
         return
     for where, secret in secrets.items():

@@ -138,7 +138,7 @@ def _listed_finding(mount: str, units: list[Unit]) -> Finding:
 def _unlisted_finding(mount: str, reason: Apart, units: list[Unit]) -> Finding:
     """Report paths that are polled one by one; as a note if the operator can change that."""
     paths = sum(map(len, units))
-    message = f"{mount}/: each look asks for {paths} paths one by one, since {reason}"
+    message = f"{mount}/: each poll asks for {paths} paths one by one, since {reason}"
     if reason in (Apart.NOT_OFFERED, Apart.COSTLIER):
         return Finding(Level.OK, "vault", message)
     message += f"; {counted(len(units), 'request')} would do"

@@ -67,7 +67,7 @@ def _check_audit_file(name: str, *, holds: bool) -> Finding:
     file = Path(name)
     path = file if file.exists() else file.parent
     if not path.exists():
-        message = f"the folder {file.parent} is not there: make it, for the bridge's user"
+        message = f"the folder {file.parent} does not exist: create it, owned by the bridge's user"
     elif not os.access(path, os.W_OK):
         message = f"this account may not write {path}; the bridge's user has to"
     elif shortage := _space_shortage(path):

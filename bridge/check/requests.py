@@ -45,5 +45,5 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
         message = f"the bridge's own token may write requests: leave it `read` on {data_rule.path}"
         yield Finding(Level.WARNING, _KEY, message)
     if settings.status is None:
-        message = "people who have only Vault see no answer: set `vault.status` too"
+        message = "requesters without access to Docker see no answer: set `vault.status` too"
         yield Finding(Level.WARNING, _KEY, message)

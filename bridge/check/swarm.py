@@ -353,8 +353,8 @@ def _check_mapping(
     for driver in sorted({_template_driver(ref, view) for ref in files.references}):
         if driver not in ("", secret.content.template_driver):
             message = (
-                f"{Reason.TEMPLATING_ENDS}: it has a template of Docker's, and the next version is"
-                f" taken as it is: `template_driver: {driver}` keeps templates"
+                f"{Reason.TEMPLATING_ENDS}: it is a Docker template, but the next version will not"
+                f" be expanded: `template_driver: {driver}` keeps templates"
             )
             yield Finding(Level.WARNING, where, message)
 

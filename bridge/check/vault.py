@@ -147,7 +147,8 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
     try:
         if not vault.may_look_at_itself():
             message = (
-                "the bridge's token may not look itself up: missing rights look like a dead token"
+                "the bridge's token may not look itself up, so missing capabilities will look"
+                " like an expired token"
             )
             yield Finding(Level.WARNING, "vault", message + to_grant(LOOKUP_SELF))
         rules = [rule for rule in own_rules(settings, vault.role) if rule != LOOKUP_SELF]
@@ -195,8 +196,8 @@ def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
         return
     if token.get("type") == "batch":
         message = (
-            "the bridge's token is a batch token, which makes no other and has no accessor: set"
-            " `token_type=service` on the role that we log in with"
+            "the bridge's token is a batch token, which cannot create tokens and has no accessor:"
+            " set `token_type=service` on the bridge's role"
         )
         yield Finding(Level.ERROR, "vault", message, Exit.HELD)
     elif settings.custody is None and token and not token.get("period"):
@@ -250,5 +251,5 @@ def token_role_faults(role: Mapping[str, Any] | None) -> list[str]:
     if role.get("token_type") not in ("service", "default-service"):
         faults.append("its tokens need not be service tokens, and others have no accessor")
     if not role.get("allowed_policies"):
-        faults.append("it allows no policy, so its tokens may make no credential")
+        faults.append("it allows no policy, so its tokens cannot issue credentials")
     return faults

@@ -32,9 +32,9 @@ if TYPE_CHECKING:
     " Behind the guard, list them in `adopt_names` instead.",
 )
 @click.option("--dry-run", is_flag=True, help="Show what would be adopted, and write nothing.")
-@click.option("--reason", default="", help="Why, in your words; it is stored and shown.")
+@click.option("--reason", default="", help="Your reason; it is stored and shown.")
 @click.option("--wait", is_flag=True, help="Wait until it is carried out.")
-@click.option("--timeout", cls=Duration, default="10m", help="How long --wait waits at most.")
+@click.option("--timeout", cls=Duration, default="10m", help="Timeout for --wait.")
 @click.pass_obj
 def adopt(
     options: Options,
@@ -66,7 +66,7 @@ def adopt(
     from bridge.servers.swarm import Swarm
 
     if patterns and len(names) != 1:
-        raise click.UsageError("--pattern goes with one NAME")
+        raise click.UsageError("--pattern needs exactly one NAME")
     configuration = options.load()
     with closing(Swarm(configuration.settings.docker)) as swarm:
         adoptable, refused = _find_adoptable(configuration, names, swarm, patterns, options.config)
@@ -179,7 +179,7 @@ def _print_comparisons(adoptable: Mapping[str, tuple[Compared, ...]]) -> None:
     from bridge.report.terminal.rows import Row, print_rows
 
     if not adoptable:
-        say("Nothing is to be adopted.")
+        say("There is nothing to adopt.")
     for name, comparisons in adoptable.items():
         say(name)
         rows = (

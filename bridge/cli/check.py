@@ -27,11 +27,12 @@ if TYPE_CHECKING:
 @click.option(
     "--docker-host",
     metavar="SOCKET",
-    help="Ask this engine in place of `docker.host`: a guard hides the settings of services.",
+    help="Use this engine instead of `docker.host`, to check the service settings that a"
+    " guard hides.",
 )
 @click.pass_obj
 def check(options: Options, *, values: bool, docker_host: str | None) -> None:
-    """Check the configuration, and that Vault and the swarm are reachable and grant enough.
+    """Check the configuration, and the bridge's access to Vault and the swarm.
 
     Each finding names what is wrong, where (the line of the configuration, or the service), and
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it

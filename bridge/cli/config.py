@@ -26,15 +26,13 @@ def config() -> None:
 
 
 @command
-@click.option(
-    "--resolved", is_flag=True, help="Fill in the environment and all that has a default."
-)
+@click.option("--resolved", is_flag=True, help="Fill in environment variables and defaults.")
 @click.pass_obj
 def show(options: Options, *, resolved: bool) -> None:
     """Print the configuration as one file, after validating it.
 
-    It contains everything that `include` names, and `defaults` at each secret. Use it for a stack,
-    since a Docker config is a single file.
+    It contains everything that `include` names, with `defaults` applied to each secret. Use it for
+    a stack, since a Docker config is a single file.
     """
     from bridge.config.one_file import for_json, one_file, written
 
@@ -51,7 +49,7 @@ def show(options: Options, *, resolved: bool) -> None:
 @command
 @click.argument("file", metavar="COMPOSE_FILE", type=click.Path(allow_dash=True))
 @click.argument("more", nargs=-1, metavar="[COMPOSE_FILE]...", type=click.Path(allow_dash=True))
-@click.option("--stack", default="", help="Name that it is deployed as. Default: its `name`.")
+@click.option("--stack", default="", help="Name of the stack. Default: the `name` in its file.")
 @click.option(
     "--mount", default="secret", show_default=True, help="Where the KV engine is mounted."
 )
@@ -62,7 +60,9 @@ def show(options: Options, *, resolved: bool) -> None:
     help="Path of each secret in KV.",
 )
 @click.option("--field", default="password", show_default=True, help="Field of each path.")
-@click.option("--no-alias", is_flag=True, help="Write no `alias`: you deploy with `render`.")
+@click.option(
+    "--no-alias", is_flag=True, help="Write no `alias`, for stacks that you deploy with `render`."
+)
 @click.pass_obj
 def convert(
     options: Options,
@@ -78,10 +78,10 @@ def convert(
     """Write entries for the external secrets of a stack.
 
     Name its files in the order of their -c, and export its variables, as for `docker stack deploy`.
-    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Whatever is
-    left out or renamed otherwise is listed on stderr.
+    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Secrets that
+    are left out, or renamed in another way, are listed on stderr.
 
-    Each entry gets an `alias`: the stack's name for the secret, less any version. A stack with
+    Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
 
     Each job, such as a migration, gets `on_finished_job: scale_to_zero`, so that it holds no

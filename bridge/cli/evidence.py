@@ -64,10 +64,8 @@ class NoEvidence(BridgeError):
     type=click.Path(),
     help="Verify signatures with the public key in this file, without Vault.",
 )
-@click.option("--partial", is_flag=True, help="Accept a chain that begins later.")
-@click.option(
-    "--offline", is_flag=True, help="Ask neither the swarm for the chain's end nor Vault to verify."
-)
+@click.option("--partial", is_flag=True, help="Accept a chain whose first records are missing.")
+@click.option("--offline", is_flag=True, help="Skip the checks that need the swarm or Vault.")
 @click.pass_obj
 def evidence(
     options: Options,

@@ -33,17 +33,17 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         ),
     },
     "sync": {
-        "Roll what is new in Vault, and give up after ten minutes": (
+        "Roll out new versions from Vault, and give up after ten minutes": (
             "vault-bridge sync --timeout 10m"
         ),
         "Carry out a plan that somebody has reviewed": "vault-bridge sync --plan plan.json",
     },
     "plan": {
-        "Fail in a pipeline where something would change": "vault-bridge plan --exit-code",
+        "Fail a pipeline if something would change": "vault-bridge plan --exit-code",
         "Write the plan to a file for a review": "vault-bridge plan --out plan.json",
     },
     "status": {
-        "Show one secret: versions, who has which, rolls and marks": (
+        "Show one secret's versions, services, rollouts and marks": (
             "vault-bridge status db_password"
         ),
         "List the secrets that are not synced": (
@@ -161,7 +161,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "config schema": {
         "Save the schema beside the configuration": "vault-bridge config schema > schema.json",
-        "List its top keys": "vault-bridge config schema | jq '.properties | keys'",
+        "List its top-level keys": "vault-bridge config schema | jq '.properties | keys'",
     },
     "completion": {
         "In ~/.bashrc; with zsh in place of bash, in ~/.zshrc": (

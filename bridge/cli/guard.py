@@ -54,13 +54,13 @@ def _socket(_context: click.Context, _option: click.Parameter, value: str) -> Pa
     type=click.IntRange(min=2),
     default=1000,
     show_default=True,
-    help="Most versions that one secret may have in the swarm.",
+    help="Maximum number of versions of one secret in the swarm.",
 )
 @click.option(
     "--handover",
     cls=Duration,
     default="0s",
-    help="After SIGTERM, how long to go on until another guard has taken over the socket.",
+    help="After SIGTERM, how long to keep serving while waiting for another guard to take over.",
 )
 @click.pass_obj
 def guard(
@@ -68,10 +68,10 @@ def guard(
 ) -> None:
     """Let a bridge change only its own secrets, and services' references to them.
 
-    The guard has the engine's socket in the bridge's place, reads the same configuration, and needs
-    no access to Vault. It hides the environment, arguments and mounts of services, and logs each
-    write, and each refusal with its rule. The guard's group may use its socket. SIGHUP makes it
-    read the configuration again.
+    The bridge connects to the guard instead of Docker's socket. The guard reads the same
+    configuration, and needs no access to Vault. It hides the environment, arguments and mounts of
+    services, and logs each write, and each refusal with its rule. The guard's group may use its
+    socket. SIGHUP makes it read the configuration again.
     """
     from bridge.guard.server import Guard
     from bridge.runtime.processes import refuse_new_privileges

@@ -23,7 +23,9 @@ def notify(options: Options, *, test: bool) -> None:
 
     configuration = options.load()
     if not test:
-        raise click.UsageError("`--test` is needed: the bridge that runs sends all else")
+        raise click.UsageError(
+            "`--test` is needed: only the running bridge sends real notifications"
+        )
     receivers = configuration.settings.notify
     if not receivers:
         raise click.UsageError("the configuration has no `notify`")

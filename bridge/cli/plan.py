@@ -25,11 +25,9 @@ if TYPE_CHECKING:
 
 
 @command
-@click.option("--exit-code", "tell", is_flag=True, help="Exit with 10 where there are changes.")
+@click.option("--exit-code", "tell", is_flag=True, help="Exit with 10 if there are changes.")
 @click.option("--now", is_flag=True, help="Plan as `sync --apply-fields` would act.")
-@click.option(
-    "--vault", "ask_vault", is_flag=True, help="Ask Vault, even where a bridge runs here."
-)
+@click.option("--vault", "ask_vault", is_flag=True, help="Query Vault, even if a bridge runs here.")
 @click.option(
     "--out",
     metavar="FILE",

@@ -38,7 +38,7 @@ def policy(
     reader: bool = False,
     requester: bool = False,
 ) -> None:
-    """Print the least Vault policy for this configuration.
+    """Print the minimal Vault policy for this configuration.
 
     `vault policy write` accepts it as it is. Lines that are marked optional may be left out. Leased
     credentials need a second policy, for the tokens that hold their leases. A pipeline that writes
@@ -46,11 +46,11 @@ def policy(
 
     `--commands` prints a shell script with the policies, the token role and the role that the
     bridge logs in as. It changes nothing itself: save the script, review it, and run it with `sh`
-    as an administrator of Vault. All of them are called `swarm-bridge`, with an `instance` of its
-    own `swarm-bridge-INSTANCE`, or as `vault.policy` says.
+    as an administrator of Vault. They are all called `swarm-bridge`, or `swarm-bridge-INSTANCE` if
+    `instance` is set. `vault.policy` overrides that name.
 
-    `--engine` prints the least that the engine must grant. That is the same for every
-    configuration, so none is read.
+    `--engine` prints HAProxy rules that allow only the bridge's calls to the engine. They are the
+    same for every configuration, so none is read.
     """
     from bridge.report.policy import engine as engine_policy
     from bridge.report.policy import rules as written

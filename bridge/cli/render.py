@@ -68,8 +68,8 @@ def render(
     Given the stack's files, it writes the override under the keys that they use. Otherwise the keys
     are the secrets' names and their `stack_keys`. A key that names an alias is left alone.
 
-    The configuration needs no `vault`. Without a configuration, the engine is that of the `docker`
-    command, as by $DOCKER_HOST, and the secrets are those that a bridge has mirrored there.
+    The configuration needs no `vault`. Without a configuration, it uses the same engine as the
+    `docker` command, and names all secrets that a bridge has mirrored there.
 
     With `--own` it prints names for the Docker configs of the bridge's own stack, made from the
     content of the configuration and of the `haproxy.cfg` beside it. A Docker config never changes,

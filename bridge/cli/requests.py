@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from bridge.servers.swarm import Swarm
 
 _REASON = click.Option(
-    ["--reason"], default="", help="Why, in up to 1,000 characters; it is stored and shown."
+    ["--reason"], default="", help="Your reason, in up to 1,000 characters; it is stored and shown."
 )
 _WAIT = click.Option(["--wait"], is_flag=True, help="Wait until it is carried out.")
 _WAIT_UNTIL = OptionalValue(
@@ -37,7 +37,7 @@ _WAIT_UNTIL = OptionalValue(
     metavar="[=rolled|ended]",
     help="Wait until services are rolled; `=ended`: until the former credential is invalid too.",
 )
-_TIMEOUT = Duration(["--timeout"], default="10m", help="How long --wait waits at most.")
+_TIMEOUT = Duration(["--timeout"], default="10m", help="Timeout for --wait.")
 
 
 def _request_command(
@@ -94,7 +94,7 @@ def _command_callback(
             code = None
             try:
                 if wait and configuration is None:
-                    say("Not waited for: that needs the whole configuration.", err=True)
+                    say("Cannot wait for the result: that needs a valid configuration.", err=True)
                     code = Exit.USAGE
                 elif wait and configuration:
                     until = Until(wait) if isinstance(wait, str) else Until.ROLLED
@@ -133,7 +133,7 @@ def _load_for_request(
         if not urgent:
             raise
         swarm_settings = load_swarm(options.config, os.environ, error)
-        say(f"{error}\nThis command does without the rest of the file.", err=True)
+        say(f"{error}\nThis command does not need the rest of the file.", err=True)
         return None, Desired(instance=swarm_settings.instance, secrets=()), swarm_settings.docker
     return configuration, configuration.desired, configuration.settings.docker
 
@@ -215,15 +215,15 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     "--to",
     metavar="N",
     callback=version_or_name,
-    help="Rollback target: a version, or a Docker secret's name. Default: the one before, or an"
-    " earlier one if a service has failed on that.",
+    help="Rollback target: a version, or a Docker secret's name. Default: the previous"
+    " version, or an earlier one if a service has failed on that.",
 )
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.
 
     They stay there until Vault has a version newer than those set aside, or until `resume`. Without
     `--to`, each further `rollback` goes back one version more. It warns of a version that was
-    declared unused, and takes a destroyed one only with `--to`. Needs only the swarm.
+    declared unused, and returns to a destroyed one only with `--to`. Needs only the swarm.
     """
     return operator.rollback(name, to, reason)
 

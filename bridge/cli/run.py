@@ -30,8 +30,8 @@ def run(options: Options) -> None:
     On SIGTERM or SIGINT it exits within seconds and hands over to another bridge: it abandons reads
     and waits, and completes a write in flight. SIGHUP makes it read the configuration again.
 
-    On a terminal it shows the services that it rolls, and otherwise logs only problems and news.
-    With `--log-format` or `--log-level` it logs everything, as it does without a terminal.
+    On a terminal it shows the services that it rolls, and logs only problems and changes. With
+    `--log-format` or `--log-level` it logs everything, as it does without a terminal.
     """
     from bridge.evidence.auditor import Unwritten
     from bridge.health.endpoint import answering

@@ -216,7 +216,7 @@ COMMON: tuple[click.Option, ...] = (
         is_flag=True,
         expose_value=False,
         callback=_store_option,
-        help="As `--log-level debug`, where no level is given.",
+        help="Same as `--log-level debug`, unless a level is given.",
     ),
     click.Option(
         ["--log-level"],

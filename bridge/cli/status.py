@@ -40,13 +40,15 @@ Terminals such as tmux would copy a screen that is erased at once to the scroll-
 
 @command
 @click.argument("name", metavar="[NAME]", default="", shell_complete=configured)
-@click.option("--vault", "ask_vault", is_flag=True, help="Ask Vault, even where a bridge leads.")
+@click.option("--vault", "ask_vault", is_flag=True, help="Query Vault, even if a bridge leads.")
 @click.option(
     "--wide",
     is_flag=True,
-    help="Show also the versions that are kept, and when Vault made the one in use.",
+    help="Also show the kept versions, and when Vault created the one in use.",
 )
-@click.option("--all", "whole", is_flag=True, help="On a terminal, list all of many secrets.")
+@click.option(
+    "--all", "whole", is_flag=True, help="On a terminal, list every secret even if there are many."
+)
 @click.option("--watch", is_flag=True, help="Refresh every 2 s, until interrupted.")
 @click.pass_obj
 def status(
@@ -62,15 +64,15 @@ def status(
     need attention or are changing, and the number of the others; `--all` lists them too. With
     `--watch`, a terminal that has too few lines for all gets the first ones.
 
-    If a bridge leads, the command needs only the swarm, except for leased credentials: it asks the
-    bridge that runs here, or else Vault, when their leases expire; if it cannot reach Vault, that
-    is unknown. Without `--vault` it does not ask Vault if that would take more than 2 s at
-    `vault.max_rps`, and with `--watch` it never does.
-    Within the same limits, with `poll.interval: auto`, a bridge that runs here reads Vault first.
+    If a bridge leads, the command needs only the swarm, except to learn when leases expire. For
+    that it asks the bridge that runs here, or else Vault. If it can reach neither, the expiry is
+    unknown. Without `--vault` it does not ask Vault if that would take more than 2 s at
+    `vault.max_rps`, and with `--watch` it never does. Within the same limits, with `poll.interval:
+    auto`, a bridge that runs here reads Vault first.
     """
     if watch and (options.as_json or ask_vault):
         raise click.UsageError(
-            "--watch shows the swarm's side on a terminal: no --json, no --vault"
+            "--watch needs a terminal, and cannot be combined with --json or --vault"
         )
     if not watch:
         observation = _observe(options.load(), ask_vault=ask_vault)

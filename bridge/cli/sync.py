@@ -22,21 +22,20 @@ if TYPE_CHECKING:
 @click.option(
     "--timeout",
     cls=Duration,
-    help="Time after which it gives up; without this option it never does.",
+    help="Give up after this time. Default: never.",
 )
 @click.option(
     "--apply-fields",
     is_flag=True,
-    help="Roll services whose target, uid, gid or mode changed in the configuration at once;"
-    " the bridge that leads does it.",
+    help="Update services now if their configured target, uid, gid or mode has changed.",
 )
 @click.option(
     "--plan",
     "file",
     metavar="FILE",
     type=click.Path(exists=True, dir_okay=False, path_type=Path, allow_dash=True),
-    help="Carry out the plan that `plan --out FILE` wrote, and nothing else; refuse it where"
-    " something else is due by now. `-` reads it from stdin.",
+    help="Carry out the plan that `plan --out FILE` wrote, and nothing else; refuse it if"
+    " other changes are due by now. `-` reads it from stdin.",
 )
 @click.pass_obj
 def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: Path | None) -> None:
@@ -59,7 +58,7 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
         raise click.UsageError("--plan and --apply-fields exclude each other")
     reviewed = _read_plan_file(file) if file else None
 
-    screen = options.screen(first="Looking at Vault and the swarm")
+    screen = options.screen(first="Reading Vault and the swarm")
     configuration = options.load(warn=True)
     vault, log = Vault(configuration.settings.vault), logs.logger()
     status = VaultStatus(lambda: vault, log)

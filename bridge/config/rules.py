@@ -50,7 +50,7 @@ def doubts(source: Source, address: str) -> tuple[str, ...]:
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
     if not (mapping(source.data.get("secrets")) or source.data.get("trees")):
-        warnings.append((("secrets",), "no secret is named, so there is nothing to do"))
+        warnings.append((("secrets",), "no secret is configured, so there is nothing to do"))
     warnings += [(key, "no file matches this pattern") for key in source.unmatched]
     warnings += _differing_file_modes(source.data)
     warnings += _http_exposure(source.data)
@@ -62,7 +62,7 @@ def _differing_file_modes(data: dict[str, Any]) -> Mistakes:
         if isinstance(entries, list) and _has_differing_owners(entries):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
-                " last one: give all the same"
+                " last one: set the same values for all"
             )
             yield key, message
 
@@ -87,8 +87,8 @@ def _http_exposure(data: dict[str, Any]) -> Mistakes:
         return
     if "token_file" not in http:
         message = (
-            "whoever reaches this port sees the names of secrets and services, and no value:"
-            " set `http.token_file`, or listen on this machine alone, as in :9180"
+            "anyone who can reach this port sees the names of secrets and services, though no"
+            " values: set `http.token_file`, or listen on localhost only, as in :9180"
         )
         yield ("http", "listen"), message
     elif "cert_file" not in http:
@@ -105,8 +105,8 @@ def _docker_errors(data: dict[str, Any]) -> Mistakes:
     has_tls = "ca_file" in docker or "cert_file" in docker
     if host.startswith("tcp://") and not has_tls and docker.get("plaintext") is not True:
         message = (
-            "tcp:// needs `ca_file`, `cert_file` and `key_file`, or `plaintext: true` where"
-            " everybody who reaches the port may do what root may"
+            "tcp:// needs `ca_file`, `cert_file` and `key_file`, or `plaintext: true` if anyone"
+            " who can reach the port may have root access"
         )
         yield ("docker", "host"), message
     yield from _key_pair_errors("docker", docker)
@@ -140,7 +140,7 @@ def _name_clashes(data: dict[str, Any]) -> Mistakes:
     for name in mapping(data.get("secrets")):
         first = spellings.setdefault(name.lower(), name)
         if first != name:
-            message = f"it differs from `{first}` only in case, which Docker takes for one name"
+            message = f"it differs from `{first}` only in case, and Docker ignores case in names"
             yield ("secrets", name), message
 
 

@@ -30,7 +30,7 @@ _MESSAGES = {
     "union_tag_invalid": "`method` is one of token, approle, jwt, cert",
     "value_error": "{error}",
     "greater_than": "a number above {gt} is needed",
-    "greater_than_equal": "a number from {ge} is needed",
+    "greater_than_equal": "a number of at least {ge} is needed",
     "less_than_equal": "a number up to {le} is needed",
     "too_short": "{min_length} at least",
     "too_long": "{max_length} at most",

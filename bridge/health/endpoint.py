@@ -59,7 +59,7 @@ def ask(instance: str, timeout: float = PATIENCE) -> Health:
             if not answer:
                 return Health(
                     healthy=False,
-                    message=f"the bridge of the instance {instance} tells only its own user and"
+                    message=f"the bridge of the instance {instance} answers only its own user and"
                     " root",
                 )
             raw = json.loads(answer)

@@ -123,9 +123,7 @@ def _auth_mount(value: str) -> str:
 def _role(value: str) -> str:
     role = value.strip()
     if not role or "/" in role:
-        raise ValueError(
-            "the role's name alone is needed, without the path that Vault's API has it below"
-        )
+        raise ValueError("the role's name alone is needed, without its API path")
     return role
 
 
@@ -255,7 +253,7 @@ def _listen(value: object) -> str:
 def _percent(value: object) -> float:
     if isinstance(value, str) and (match := re.fullmatch(r"\s*(\d{1,2})\s*%\s*", value)):
         return int(match[1]) / 100
-    raise ValueError("a part of the lease's time is needed, as in 33%")
+    raise ValueError("a percentage of the lease's lifetime is needed, as in 33%")
 
 
 def _in_flight(value: object) -> int | float:
@@ -267,7 +265,9 @@ def _in_flight(value: object) -> int | float:
     number = _unquote_int(value)
     if isinstance(number, int) and not isinstance(number, bool) and number >= 1:
         return int(number)
-    raise ValueError("a whole number from 1 is needed, or a part of the services, as in 25%")
+    raise ValueError(
+        "a whole number of at least 1 is needed, or a percentage of the services, as in 25%"
+    )
 
 
 def _scheme(value: str) -> str:

@@ -87,7 +87,7 @@ def follow(
         wait.announced |= waiting.parts
         if now >= wait.since + timeout:
             message = f"{name} is not finished after {timeout:g} s; it waits for {waiting.text}"
-            raise NotFollowed(message, hint="`vault-bridge status` shows how it stands")
+            raise NotFollowed(message, hint="`vault-bridge status` shows its progress")
         memory = remember(resolved, memory, world, (), now)
         time.sleep(LOOK)
 

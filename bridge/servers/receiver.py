@@ -110,7 +110,9 @@ def doubts(receiver: Receiver) -> tuple[str, ...]:
     if has_secure and not service.secure and not is_loopback(_host(service)):
         warnings.append(f"{service.schema}:// crosses the network in clear text")
     if not service.verify_certificate:
-        warnings.append("`verify=no` in its URL: whoever is in between can read and change it")
+        warnings.append(
+            "`verify=no` in its URL: anyone on the network path can read and change messages"
+        )
     if (
         service.schema == "pagerduty"
         and Topic.RECOVERED in receiver.events

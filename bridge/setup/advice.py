@@ -62,12 +62,12 @@ def advice(
     yield from _slow_health_advice(spec["TaskTemplate"].get("ContainerSpec") or {}, image, timeout)
     if update.get("FailureAction", "pause") == "pause":
         yield (
-            "where no bridge runs, a roll that fails stays paused half-way, on both versions; with"
-            " `update_config: {failure_action: rollback}` Swarm rolls back by itself"
+            "while no bridge runs, a rollout that fails stays paused half-way, on both versions;"
+            " with `update_config: {failure_action: rollback}` Swarm rolls back by itself"
         )
     elif update.get("FailureAction") == "continue":
         yield (
-            "a roll that fails may reach the last task before the bridge stops it; with"
+            "a rollout that fails may reach the last task before the bridge stops it; with"
             " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself"
         )
 

@@ -20,7 +20,7 @@ def of_template(name: str, secret: Mapping[str, Any]) -> Mistakes:
     """Yield errors in a ``template``, and for keys that it replaces."""
     for key in ("format", "decode"):
         if key in secret:
-            yield ("secrets", name, key), "`template` says it all: leave this out"
+            yield ("secrets", name, key), "`template` defines the whole content: leave this out"
     # Few files have a template, and jinja2 takes longer to import than most commands to run.
     from bridge.model.content.template import mistake_in  # noqa: PLC0415
 

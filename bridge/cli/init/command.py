@@ -55,38 +55,46 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
 @command
 @_option("--address", metavar="URL", envvar="VAULT_ADDR", help="Address of Vault; or $VAULT_ADDR.")
 @_option(
-    "--namespace", metavar="NAME", envvar="VAULT_NAMESPACE", help="In Vault; or $VAULT_NAMESPACE."
+    "--namespace",
+    metavar="NAME",
+    envvar="VAULT_NAMESPACE",
+    help="Vault namespace; or $VAULT_NAMESPACE.",
 )
 @_option(
     "--ca",
     metavar="FILE",
     type=click.Path(),
     envvar="VAULT_CACERT",
-    help="CA of Vault's certificate, where it is a private one; or $VAULT_CACERT.",
+    help="Private CA that signed Vault's certificate; or $VAULT_CACERT.",
 )
-@_option("--auth", type=click.Choice(METHODS), default=None, help="Login. Default: approle.")
-@_option("--auth-mount", metavar="PATH", help="Mount of that method of login. Default: its name.")
+@_option("--auth", type=click.Choice(METHODS), default=None, help="Auth method. Default: approle.")
+@_option("--auth-mount", metavar="PATH", help="Mount of the auth method. Default: its name.")
 @_option(
     "--secret-id-ttl",
     metavar="DURATION",
     default="0s",
     help="Lifetime of the AppRole's secret ids, as in 32d. Default: 0s, no expiry.",
 )
-@_option("--role", metavar="NAME", help="For jwt or cert. Default: swarm-bridge[-INSTANCE].")
+@_option("--role", metavar="NAME", help="Role for jwt or cert. Default: swarm-bridge[-INSTANCE].")
 @_option(
     "--run-as",
     type=click.Choice((STACK, MACHINE)),
     default=None,
-    help="As a stack, behind a proxy (the default), or on the machine, as with systemd.",
+    help="Run as a stack behind a proxy (the default), or directly on the machine, as with"
+    " systemd.",
 )
-@_option("--instance", metavar="NAME", help="Tells bridges on one swarm apart. Default: default.")
+@_option(
+    "--instance",
+    metavar="NAME",
+    help="Name that distinguishes bridges on one swarm. Default: default.",
+)
 @_option(
     "--docker-host",
     metavar="URL",
     envvar="DOCKER_HOST",
-    help="The engine as this command reaches it. Default: $DOCKER_HOST, or Docker's context.",
+    help="Docker engine that this command connects to. Default: $DOCKER_HOST, or Docker's context.",
 )
-@_option("--mount", metavar="PATH", help="Of the KV engine. Default: secret.")
+@_option("--mount", metavar="PATH", help="Mount of the KV engine. Default: secret.")
 @click.option(
     "--secret",
     "secrets",
@@ -95,7 +103,9 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     callback=_parse_secrets,
     help="A secret from KV; without FIELD, all fields as JSON. May be repeated.",
 )
-@_option("--database-mount", metavar="PATH", help="Of the database engine. Default: database.")
+@_option(
+    "--database-mount", metavar="PATH", help="Mount of the database engine. Default: database."
+)
 @click.option(
     "--database",
     "databases",
@@ -112,17 +122,19 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
 @click.option(
     "--guard",
     is_flag=True,
-    help="Also write a launcher and the stack with the guard, or move an existing stack file over.",
+    help="Also write a launcher and the stack with the guard, or convert an existing stack file.",
 )
 @click.option(
     "--write-stack", is_flag=True, help="Also write a launcher and the stack with HAProxy instead."
 )
-@_option("--stack-name", metavar="NAME", help="For the launcher. Default: bridge[-INSTANCE].")
+@_option(
+    "--stack-name", metavar="NAME", help="Stack name for the launcher. Default: bridge[-INSTANCE]."
+)
 @_option(
     "--image",
     metavar="IMAGE",
     envvar="BRIDGE_IMAGE",
-    help="For the launcher; or $BRIDGE_IMAGE. Default: the image that `init` runs in.",
+    help="Image for the launcher; or $BRIDGE_IMAGE. Default: the image that `init` runs in.",
 )
 @click.option(
     "--publish",
@@ -141,19 +153,24 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     "--admin-token-file",
     metavar="FILE",
     type=click.Path(),
-    help="An administrator's token for --apply.",
+    help="File with an administrator's token, for --apply.",
 )
-@_option("--admin-token-env", metavar="NAME", help="A variable with it, such as VAULT_TOKEN.")
+@_option(
+    "--admin-token-env",
+    metavar="NAME",
+    help="Environment variable with that token, such as VAULT_TOKEN.",
+)
 @click.option(
     "--docker-secrets",
     "to_docker_secrets",
     is_flag=True,
-    help="Store role id, secret id and CA as Docker secrets; else the ids as files of mode 0600.",
+    help="Store role id, secret id and CA as Docker secrets. Otherwise the ids go into files"
+    " of mode 0600.",
 )
 @click.option(
     "--existing",
     is_flag=True,
-    help="Read the existing configuration, and add what is missing beside it.",
+    help="Read the existing configuration, and write only the missing files.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask before writing to Vault.")
 @click.pass_obj
@@ -195,7 +212,7 @@ def init(options: Options, /, **given: Any) -> None:
                 grant.carry_out(lambda line: say(line, err=True))
             steps = list(_login_steps(grant, answers, init_options, configuration))
     elif init_options.to_docker_secrets:
-        raise click.UsageError("--docker-secrets goes with --apply")
+        raise click.UsageError("--docker-secrets needs --apply")
     else:
         written = _write_files(files, init_options, modes)
     if options.as_json:
@@ -350,12 +367,12 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
     to_write = {file: text for file, text in files.items() if not is_there(file, text.encode())}
     existing = [str(file) for file in to_write if os.path.lexists(file)]
     if existing and given.existing and not given.force:
-        say(f"{', '.join(existing)}: there already, and left as it is", err=True)
+        say(f"{', '.join(existing)}: already exists, and was left unchanged", err=True)
         to_write = {file: text for file, text in to_write.items() if str(file) not in existing}
     elif existing and not given.force:
         raise click.UsageError(
-            f"{', '.join(existing)}: there already, with another content; nothing is written. Name"
-            " another file with -c, or overwrite it with --force"
+            f"{', '.join(existing)}: already exists with different content; nothing was written."
+            " Name another file with -c, or overwrite it with --force"
         )
     for file, text in to_write.items():
         put(file, text.encode(), modes.get(file, 0o644))
@@ -390,7 +407,7 @@ def _open_grant_for(
             yield grant
         return
     if not answers.stack:
-        raise click.UsageError("--docker-secrets goes with --run-as stack")
+        raise click.UsageError("--docker-secrets needs --run-as stack")
     try:
         host = docker_host(answers.docker_host)
     except ValueError as error:
@@ -440,9 +457,7 @@ def _print_output(
     written: list[str],
 ) -> None:
     parts = [
-        encode.comment(
-            f"Written: {', '.join(written)}" if written else f"{config} is as it should be."
-        )
+        encode.comment(f"Written: {', '.join(written)}" if written else f"{config} is up to date.")
     ]
     parts += output["policies"].values()
     config_option = f" -c {encode.shell(config)}"
@@ -450,7 +465,7 @@ def _print_output(
         line.replace("vault-bridge policy", f"vault-bridge{config_option} policy")
         for line in (*output["commands"], *output.get("docker_secrets", ()))
     ]
-    parts.append("\n".join(["# The commands that put this in place:", *lines]))
+    parts.append("\n".join(["# Run these commands to set this up:", *lines]))
     if answers.stack and not given.writes_stack:
         parts.append(output["stack"])
     say("\n\n".join(part.rstrip("\n") for part in parts))

@@ -136,10 +136,10 @@ class Grant:
         for write, fields in self.other:
             yield f"Vault: {write.path}: another {', '.join(fields)}"
         for write in self.same:
-            yield f"Vault: {write.path}: is there as it is wanted"
+            yield f"Vault: {write.path}: already up to date"
         parts = (*((ROLE_ID, SECRET_ID) if self.role else ()), *((CA,) if self.ca else ()))
         for part in parts:
-            state = "new" if part in self.missing else "is there, and stays"
+            state = "new" if part in self.missing else "already exists, and is kept"
             yield f"{self.place.name(part)}: {state}"
 
     @property
@@ -214,10 +214,10 @@ def open_grant(
         )
         if grant.other and not force:
             raise Differs(
-                "Vault has it otherwise: "
+                "Vault has different settings: "
                 + "; ".join(f"{write.path} ({', '.join(f)})" for write, f in grant.other),
-                hint="another bridge may use it: then choose another `instance`. Overwrite it with"
-                " --force. Nothing is written",
+                hint="if another bridge uses it, choose another `instance`. Otherwise"
+                " overwrite it with --force. Nothing was written",
             )
         yield grant
 
@@ -252,9 +252,9 @@ def _missing_parts(admin: Admin, role: str, store: Place, *, force: bool) -> tup
     existing = [store.name(part) for part in (ROLE_ID, SECRET_ID) if store.has(part)]
     if existing and not force:
         raise Differs(
-            f"{', '.join(existing)}: there already, and not of this role in Vault",
-            hint="remove it, overwrite a file with --force, or set `vault.policy` to the name of"
-            " its role. Nothing is written",
+            f"{', '.join(existing)}: already exists, and does not belong to this role in Vault",
+            hint="remove it, overwrite a file with --force, or set `vault.policy` to the name"
+            " of its role. Nothing was written",
         )
     return ROLE_ID, SECRET_ID
 

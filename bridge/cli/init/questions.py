@@ -223,7 +223,7 @@ def _require_stack_values(expected: list[tuple[str, str, str]]) -> None:
     ]
     if mismatches:
         raise click.UsageError(
-            f"the configuration is not for the stack: {'; '.join(mismatches)}. Change it, or take"
+            f"the configuration is not for the stack: {'; '.join(mismatches)}. Change it, or use"
             " --run-as machine"
         )
 

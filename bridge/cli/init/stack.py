@@ -33,7 +33,7 @@ def launcher_for(config: Path, answers: Answers, given: Given) -> Launcher | Non
     if not given.writes_stack:
         return None
     if not answers.stack:
-        raise click.UsageError("--write-stack, --guard and --publish go with --run-as stack")
+        raise click.UsageError("--write-stack, --guard and --publish need --run-as stack")
     if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
         raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
     file = config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
@@ -162,5 +162,7 @@ def _alias_steps(answers: Answers, program: str) -> Iterator[str]:
     names = [secret.name for secret in secrets if answers.has_alias(secret)]
     if not names:
         return
-    yield f"Stack files can name these aliases for good, with `external: true`: {', '.join(names)}"
+    yield (
+        f"Stack files can always refer to these aliases, with `external: true`: {', '.join(names)}"
+    )
     yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."

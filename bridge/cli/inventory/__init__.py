@@ -38,8 +38,8 @@ def list_command(
     It reads what bridges with `vault.status` write. Address and token are found as the `vault`
     command finds them.
 
-    Exit 0: no listed secret needs anybody. 5: a rollout failed. 3: a secret is held or overdue.
-    4: Vault or a bridge is away, or there is no status that can be read.
+    Exit 0: no listed secret needs attention. 5: a rollout failed. 3: a secret is held or overdue.
+    4: Vault or a bridge is unavailable, or there is no status that can be read.
     """
     if as_csv and options.as_json:
         raise click.UsageError("choose one of --csv and --json")

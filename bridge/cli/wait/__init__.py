@@ -55,7 +55,7 @@ def _parse_version(
     show_default=True,
     help="`running`: all tasks have the version. `unused`: and the former value may be revoked.",
 )
-@click.option("--timeout", cls=Duration, default="30m", help="Time after which it gives up.")
+@click.option("--timeout", cls=Duration, default="30m", help="Give up after this time.")
 @status_option("in the path's mount and in `secret`")
 @click.option(
     "--instance",
@@ -85,7 +85,8 @@ def wait(
     it, pass the number that your write has printed as `--version`.
 
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
-    time, or nothing mirrors the path. 4: Vault or a bridge is away, or the status cannot be read.
+    time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, or the status cannot be
+    read.
     """
     from bridge.cli.wait.environment import connect
     from bridge.cli.wait.follow import (

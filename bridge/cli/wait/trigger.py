@@ -78,9 +78,11 @@ class Triggers:
         """Refuse a suspicious path: a document names it, and the token may overwrite secrets."""
         mount, engine = mount_of(self._vault.session, f"{trigger.mount}/{trigger.path}")
         if not mount:
-            raise _NoTrigger(f"the token may do nothing in {trigger.mount}/, or that is no mount")
+            raise _NoTrigger(
+                f"the token may do nothing in {trigger.mount}/, or that is not a mount"
+            )
         if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
-            raise _NoTrigger("it is no path of a KV v2 mount")
+            raise _NoTrigger("it is not a path in a KV v2 mount")
 
     def _read_current(self, store: Documents, path: str) -> Stored | None:
         """Return the trigger's current version; None if it is unreadable but named as a trigger."""

@@ -121,7 +121,7 @@ def _rollback_advice(rollout: ServiceRollout, version: SecretVersion) -> str:
         unusable = other.quarantined or other.id in target.ended or target.why_withheld(other)
         if other.order < version.order and not unusable:
             return (
-                f"{text}: if it is the cause, `vault-bridge rollback {name}` leads all services"
+                f"{text}: if it is the cause, `vault-bridge rollback {name}` rolls all services"
                 " back"
             )
     return text

@@ -251,7 +251,7 @@ def _blame_service(failure: Failure, change: SecretChange) -> None:
     if change.record.untried:
         message += (
             f"; they are the first ones of {service.name} on {version.docker_name}, which works on"
-            f" others: if it is the cause, `vault-bridge rollback {version.secret}` leads all"
+            f" others: if it is the cause, `vault-bridge rollback {version.secret}` rolls all"
             " services back"
         )
     rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)

@@ -191,7 +191,7 @@ def many_missing(targets: Iterable[Target]) -> Hold | None:
         return None
     message = (
         f"{len(gone)} of {len(mirrored)} secrets that were mirrored are gone in Vault or forbidden"
-        " at once: was it restored, or did the policy change? Nothing is removed while that is so"
+        " at once: was it restored, or did the policy change? Nothing is removed meanwhile"
     )
     return Hold(secret="", reason=Reason.MANY_MISSING, message=message)
 

@@ -146,13 +146,13 @@ def _forget(
     needed |= {
         v.id for v in versions if v.leased and v.leased.is_tracked and v.identity.source.revokes
     }
-    why = "an operator has let go of it, and nothing refers to it"
+    why = "an operator ran `forget`, and nothing refers to it"
     by_hand = (version for version in versions if version.identity.by_hand)
     given_back = (
         Annotate.on(
             version,
             reason=Reason.FORGOTTEN,
-            why="an operator has let go of it, and it was made by hand",
+            why="an operator ran `forget`, and it was made by hand",
             drop=released(swarm.secret_by_id[version.id].labels),
         )
         for version in by_hand
@@ -191,8 +191,8 @@ def _rollback(
         return f"version {request.to} is not mirrored (any more)"
     if rollback_target.id in target.ended:
         return (
-            f"{Reason.CREDENTIAL_ENDED}: the credential of generation {request.to} is over;"
-            f" `vault-bridge rotate {rollback_target.secret}` makes a new one"
+            f"{Reason.CREDENTIAL_ENDED}: the credential of generation {request.to} is no longer"
+            f" valid; `vault-bridge rotate {rollback_target.secret}` makes a new one"
         )
     if (
         target.deletion_of(rollback_target) == Deletion.DESTROYED
@@ -276,7 +276,7 @@ def _rotate(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
     """
     if not target.secret.leased:
         name, source = target.secret.name, target.secret.source
-        return f"{name} is no leased credential: write a new version to {source}"
+        return f"{name} is not a leased credential: write a new version to {source}"
     if request.at_once and not target.secret.source.revokes:
         return f"nothing of {target.secret.name} is revoked: set `revoke: true` for it first"
     # Every generation up to the request is marked, also those of a former role: nobody can tell

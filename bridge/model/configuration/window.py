@@ -70,7 +70,7 @@ class Window:
             opening = day.replace(hour=self.opens // 60, minute=self.opens % 60).timestamp()
             if day.weekday() in self.days and opening > now:
                 return opening
-        raise AssertionError("a window opens on one day of the week at least")
+        raise AssertionError("a window needs at least one day of the week")
 
 
 def opening_of(windows: Iterable[Window], now: float) -> float | None:
@@ -88,7 +88,7 @@ def _plain_separator(match: re.Match[str]) -> str:
 def _minutes(hours: str, minutes: str) -> int:
     total = int(hours) * 60 + int(minutes)
     if total > _MIDNIGHT or int(minutes) > 59:  # noqa: PLR2004 - minutes of an hour
-        raise ValueError(f"{hours}:{minutes} is no time of day")
+        raise ValueError(f"{hours}:{minutes} is not a time of day")
     return total
 
 
@@ -97,7 +97,7 @@ def _days(text: str) -> frozenset[int]:
     for part in text.split(","):
         match = _DAY_RANGE.fullmatch(part)
         if match is None:
-            raise ValueError(f"`{part}` is no day: {', '.join(_SHORT_DAYS)} or Mon-Fri")
+            raise ValueError(f"`{part}` is not a day: {', '.join(_SHORT_DAYS)} or Mon-Fri")
         first, last = (_day(name) for name in (match[1], match[2] or match[1]))
         days |= {(first + offset) % 7 for offset in range((last - first) % 7 + 1)}
     return frozenset(days)
@@ -107,4 +107,4 @@ def _day(name: str) -> int:
     for number, day in enumerate(_DAYS):
         if name.capitalize() in (day, _SHORT_DAYS[number]):
             return number
-    raise ValueError(f"`{name}` is no day: {', '.join(_SHORT_DAYS)}")
+    raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)}")

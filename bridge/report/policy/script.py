@@ -35,7 +35,7 @@ _GUARD = """\
 check_role() {
   has=$(vault read -field="$2" "$1" 2>/dev/null | tr -cs 'A-Za-z0-9_.-' ' ')
   case " $has " in "  " | *" $3 "*) return 0 ;; esac
-  echo "$1 already exists, with the policies: $has" >&2
+  echo "$1 is there already, with the policies: $has" >&2
   echo "Nothing was written. If it is this bridge's, set vault.policy to its policy's name." >&2
   echo "If it is another bridge's, configure another role name, or leave the name out." >&2
   exit 3

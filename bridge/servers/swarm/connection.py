@@ -257,7 +257,7 @@ class Connection:
         version = str(engine.get("ApiVersion")) if isinstance(engine, dict) else ""
         if not re.fullmatch(r"\d+\.\d+", version):
             raise SwarmUnreachable(
-                f"what answers at {self._settings.host} is no Docker engine",
+                f"what answers at {self._settings.host} is not a Docker engine",
                 hint=_HOST_HINT,
             )
         if _version_tuple(version) < _version_tuple(LEAST_ENGINE_API):
@@ -355,7 +355,7 @@ _DIAGNOSES = (
         f"is the engine running? Start it, or {_HOST_HINT}",
     ),
     ("Name or service not known", "its name is not known", _HOST_HINT),
-    ("timed out", "no answer in time", f"does a firewall drop it? Else {_HOST_HINT}"),
+    ("timed out", "no answer in time", f"is a firewall blocking it? Otherwise {_HOST_HINT}"),
 )
 
 

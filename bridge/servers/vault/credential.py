@@ -84,7 +84,7 @@ class Credential:
         """Return why a file's content cannot be a credential, without quoting any of it."""
         text = text_of(content)
         if not text:
-            return "is empty: it is to hold the credential for Vault, see `vault.auth`"
+            return "is empty: it must hold the credential for Vault, see `vault.auth`"
         if name == self._auth.bearer_file and not all("!" <= letter <= "~" for letter in text):
             return "holds more than a token: write one token into it, and nothing else"
         return ""

@@ -282,8 +282,8 @@ class Login:
         if not self._auth.logs_in:
             raise LoginRefused(
                 "Vault does not know the bridge's token",
-                hint="put a fresh one into its file; where it is fresh, its policy lacks `read` on"
-                " auth/token/lookup-self",
+                hint="put a fresh one into its file; if it is fresh, its policy lacks `read`"
+                " on auth/token/lookup-self",
                 everywhere=False,
             )
         self._lookup_forbidden = True
@@ -383,7 +383,9 @@ class Login:
         """
         files = self._credential.read()
         if not self._auth.logs_in:
-            raise LoginRefused("a token's file gives no second token: `vault.custody` is needed")
+            raise LoginRefused(
+                "a token file cannot provide a second token: `vault.custody` is needed"
+            )
         if not files:
             raise self._credential.unreadable()
         with self._lock:

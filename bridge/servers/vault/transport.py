@@ -92,7 +92,7 @@ def _diagnose(error: Exception, settings: VaultSettings) -> tuple[str, str]:
 _DIAGNOSES = (
     (ConnectionRefusedError, "connection refused", "is Vault running there? See `vault.address`"),
     (socket.gaierror, "its name is not known", "correct `vault.address`, or check DNS"),
-    (TimeoutError, "no answer in time", "does a firewall drop it? See `vault.address`"),
+    (TimeoutError, "no answer in time", "is a firewall blocking it? See `vault.address`"),
 )
 
 

@@ -106,7 +106,7 @@ class Kv(Kind[KvPath, KvSection]):
             yield ("secrets", name, "kv", "field"), message
         if "lease" in mapping(kv) and "custody" not in mapping(document.get("vault")):
             message = (
-                "their token role tells the tokens of these leases from others: name it as"
+                "the bridge recognises the tokens of these leases by their token role: set"
                 " `vault.custody.token_role`"
             )
             yield ("secrets", name, "kv", "lease"), message

@@ -175,7 +175,7 @@ def test_an_existing_stack_stays_too_unless_it_is_forced(written: Path) -> None:
     stack.write_text("# mine\n")
     result = _init(written, "--existing", "--write-stack")
     assert result.exit_code == 0, result.output
-    assert f"{stack}: there already, and left as it is" in result.stderr
+    assert f"{stack}: already exists, and was left unchanged" in result.stderr
     assert stack.read_text() == "# mine\n"
     assert written.with_name("haproxy.cfg").exists()
     assert _init(written, "--existing", "--write-stack", "--force").exit_code == 0

@@ -60,7 +60,7 @@ def test_audit_file_needs_an_existing_folder(tmp_path: Path) -> None:
     assert (level, where) == (Level.OK, "audit.file")
     ((level, _, message),) = _findings(AuditSettings(str(tmp_path / "none" / "audit.jsonl")))
     assert level == Level.WARNING
-    assert "is not there" in message
+    assert "does not exist" in message
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def test_few_answers_make_a_configuration_for_the_stack(tmp_path: Path) -> None:
     assert configuration.desired.instance == "default"
     assert configuration.desired.secrets == ()
     (warning,) = configuration.warnings
-    assert "no secret is named" in warning
+    assert "no secret is configured" in warning
 
 
 def test_configuration_contains_every_answer(tmp_path: Path) -> None:

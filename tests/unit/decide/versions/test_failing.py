@@ -81,7 +81,7 @@ def test_former_version_stays_valid_while_a_service_fails(tasks: list[Task]) -> 
     assert not tended(plan)
     (secret,) = plan.conditions
     assert (secret.state, secret.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
-    assert "`vault-bridge rollback db` leads all services back" in secret.message
+    assert "`vault-bridge rollback db` rolls all services back" in secret.message
 
 
 @pytest.mark.parametrize(

@@ -154,7 +154,7 @@ def test_services_leave_a_rolled_back_version_and_stay_off_it() -> None:
         (pending(Do.ROLLBACK, to=7), document(3), "version 7 is not mirrored"),
         (pending(Do.ROLLBACK, to=3), document(3, destroyed=True), "destroyed in Vault"),
         (pending(Do.FORGET), document(3), "is in the configuration"),
-        (pending(Do.ROTATE), document(3), "db is no leased credential: write a new version to"),
+        (pending(Do.ROTATE), document(3), "db is not a leased credential: write a new version to"),
     ],
 )
 def test_impossible_request_is_refused_and_the_reason_stored(

@@ -136,7 +136,7 @@ def test_an_engine_that_is_too_old_is_refused_until_it_is_updated(
 
 def test_a_server_that_is_not_an_engine_is_reported(engine: FakeEngine, swarm: Swarm) -> None:
     engine.api = ""
-    with pytest.raises(SwarmUnreachable, match="is no Docker engine"):
+    with pytest.raises(SwarmUnreachable, match="is not a Docker engine"):
         swarm.info()
 
 
