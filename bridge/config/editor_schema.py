@@ -57,12 +57,17 @@ def _field_docstrings() -> dict[tuple[str, str], str]:
                 ):
                     docstring = inspect.cleandoc(str(text.value.value))
                     docstrings[class_def.name, field.target.id] = docstring
+    _add_inherited(docstrings, models)
+    return docstrings
+
+
+def _add_inherited(docstrings: dict[tuple[str, str], str], models: list[type[Model]]) -> None:
+    """Give each inherited field the docstring that it has in its base."""
     for model in models:  # a base comes before its subclasses
         for base in model.__bases__:
             for name in getattr(base, "model_fields", ()):
                 if inherited := docstrings.get((base.__name__, name)):
                     docstrings.setdefault((model.__name__, name), inherited)
-    return docstrings
 
 
 def _tidy_field(field: dict[str, Any]) -> dict[str, Any]:
