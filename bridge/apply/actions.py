@@ -11,6 +11,7 @@ from typing import Any, assert_never
 from bridge.apply.aliases import IssuedValues, Switcher
 from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
 from bridge.apply.dating import date_content
+from bridge.apply.earlier import version_reader
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import Remover
 from bridge.apply.since import since_of
@@ -45,7 +46,7 @@ from bridge.model.cycle.actions import (
     WakeUpdater,
 )
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan import Plan, renews
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_parts
 from bridge.model.stored.leased import held_by
@@ -70,6 +71,9 @@ _SMALLEST_BATCH = 2
 
 LONGEST = 10.0
 """Seconds after which no further action begins."""
+
+MIRRORING = 2.0
+"""Seconds for which one plan mirrors versions. The others follow in the next cycle."""
 
 MOST_REMOVALS = 100
 """Most Docker secrets that are removed for one plan."""
@@ -110,6 +114,7 @@ class Applier:
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._written: set[int] = set()
+        self._mirrors_until: float | None = None
         self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
         self.values = IssuedValues()
         self._switcher = Switcher(vault, swarm, values=self.values, whole=whole)
@@ -129,8 +134,7 @@ class Applier:
         """Carry out each chain until one of its actions fails; start nothing after a stop.
 
         No further action starts once the swarm is unreachable, or after ``LONGEST`` seconds. The
-        next cycle then follows at once and renews leases first. New credentials come last: each may
-        wait for an unresponsive database, which would delay rollbacks (I8).
+        next cycle then follows at once. ``_turn_of`` gives the order of the chains.
         """
         outcomes: list[Outcome] = []
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
@@ -149,7 +153,8 @@ class Applier:
             yield self._attempt(action, finish)
         self._remover.end_batch()
         self._batches, self._written = _records_by_secret(chains), set()
-        for chain in sorted(chains, key=_issues_credential):
+        self._mirrors_until = None
+        for chain in sorted(chains, key=_turn_of):
             if self._clock() >= deadline:
                 break
             removals += isinstance(chain[0], RemoveSecret)
@@ -164,6 +169,8 @@ class Applier:
         for action in chain:
             if stopping():
                 raise Cancelled("nothing more may be begun")
+            if isinstance(action, CreateSecret) and not self._has_time_to_mirror():
+                return
             try:
                 outcome = self._attempt(action, partial(self._dispatch, action))
             except StillRunning:
@@ -171,6 +178,12 @@ class Applier:
             yield outcome
             if outcome.result != Result.DONE:
                 return
+
+    def _has_time_to_mirror(self) -> bool:
+        """Return whether this plan may mirror another version; the first call starts the time."""
+        if self._mirrors_until is None:
+            self._mirrors_until = self._clock() + MIRRORING
+        return self._clock() < self._mirrors_until
 
     def _attempt(self, action: Action, operation: Callable[[], Outcome]) -> Outcome:
         try:
@@ -233,10 +246,11 @@ class Applier:
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
         comparer = Comparer(self._swarm, data)
         labels = {**action.labels, **lease_labels, **likeness(self._swarm, action, data, comparer)}
-        dates = date_content(self._vault, comparer, action, data)
+        read = version_reader(self._vault)
+        dates = date_content(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()
-        since = since_of(self._vault, action, data, labels.get(SAME))
+        since = since_of(self._vault, action, data, labels.get(SAME), read=read)
         if since:
             labels[SINCE] = since.write()
         return replace(self._store(action, data, labels), content_dates=dates)
@@ -342,8 +356,15 @@ class Applier:
         return Outcome(action, Result.DONE)
 
 
-def _issues_credential(chain: Chain) -> bool:
-    return isinstance(chain[0], MintGeneration)
+def _turn_of(chain: Chain) -> int:
+    """Return a chain's place in the order of a plan; chains of one place keep their order."""
+    if renews(chain):
+        return 0  # nothing may let a lease expire
+    if isinstance(chain[0], MintGeneration):
+        return 3  # each may wait for an unresponsive database, which would delay rollbacks (I8)
+    if isinstance(chain[0], CreateSecret):
+        return 2  # there may be a thousand, and services can roll meanwhile
+    return 1
 
 
 def _records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:

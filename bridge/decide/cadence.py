@@ -31,6 +31,22 @@ ELECTION = 60.0
 LONGEST_PAUSE = 60.0
 """Longest pause after a failed cycle, in seconds."""
 
+LONGEST_POSTPONEMENT = 30.0
+"""Most seconds between two full reads for the writes that need one, while many services wait."""
+
+
+def full_read_pause(took: float, waiting: int) -> float:
+    """Return the seconds after a full read during which writes that need one are collected.
+
+    Each waiting service will need a full read for its former version. They share few of them, so
+    that the cost for each does not grow with the swarm.
+
+    Args:
+        took: The duration of the latest full read, in seconds.
+        waiting: The number of services that wait for ``max_in_flight``.
+    """
+    return min(took * waiting, LONGEST_POSTPONEMENT)
+
 
 class EventPace:
     """A rate limit for the cycles that events trigger; it only takes effect during a storm.

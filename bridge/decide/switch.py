@@ -230,6 +230,7 @@ class _Switch:
             creates=created,
             relabels=unchanged,
             previous_of=tuple(service.id for service in self._previous_spec_users() if outdated),
+            urgent=self._aliases.urgent,
             reason=Reason.ALIAS_SWITCHING,
             why=why,
         )

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, cast
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
@@ -14,14 +14,13 @@ from bridge.decide.credentials.outage import retired_by
 from bridge.decide.cycle import decide
 from bridge.decide.forecast import foresee
 from bridge.decide.only_planned import as_reviewed, only_planned
-from bridge.decide.remember import remember
-from bridge.decide.resolve import Asked, resolve
 from bridge.decide.unchecked import to_be_checked, with_unchecked
 from bridge.errors import SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
 from bridge.evidence.records import Author
 from bridge.leader.standby import StandBy
 from bridge.loop.outage import Knowledge, OutageWatch
+from bridge.loop.planning import Cycle, Planning
 from bridge.loop.vault_requests import VaultRequests
 from bridge.loop.watch import Watch
 from bridge.loop.wiring import Wiring
@@ -29,7 +28,7 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
-from bridge.model.cycle.plan import Plan, is_written, needs_full_read, paths_to_confirm
+from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.plan_file import PlanFile
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
@@ -37,11 +36,13 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
+from bridge.observe.swarm.own_writes import InvalidatingSwarm
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import write_refusals, write_state
+from bridge.servers.swarm import Swarm
 from bridge.servers.vault.background import BackgroundWrites
 
 
@@ -103,6 +104,7 @@ class Reconciler:
             unwritten=unwritten,
         )
         self._watch = Watch(configuration, wiring, clock)
+        self._planning = Planning(self._desired, self._watch, clock)
         self._requests = VaultRequests(configuration, wiring, clock, log)
         self._stand_by = StandBy(wiring.vault, wiring.swarm)
         self.outages = OutageWatch(
@@ -114,9 +116,9 @@ class Reconciler:
         self._writes = BackgroundWrites(wiring.vault, wiring.work, wiring.lease.is_ours)
         self._applier = Applier(
             wiring.vault,
-            wiring.swarm,
+            cast("Swarm", InvalidatingSwarm(wiring.swarm, self._watch.swarm.cache)),
             instance=self._desired.instance,
-            look=self._watch.swarm.look_at_all,
+            look=self._watch.swarm.share_full_read,
             fence=wiring.lead.fence,
             whole=wiring.cancellation.whole,
             tell=self._record_outcome,
@@ -202,6 +204,7 @@ class Reconciler:
         if self._wiring.lead.begun:
             self._memory = Memory(values=self._applier.values.names)
             self._watch.forget()
+            self._planning.forget()
             self._auditor.forget()
             self._writes.forget()
         return leads
@@ -214,14 +217,17 @@ class Reconciler:
                 something seems to be missing or the first read was inconsistent.
         """
         self._follow_the_clock()
-        world, resolved = self._watch.look(vault=True)
-        planned = decide(resolved, world, self._memory, self._clock())
-        if planned.doubtful or world.swarm.torn:
-            self._remember(resolved, world, ())
+        cycle = self._plan_from_full_read()
+        if cycle.plan.doubtful or cycle.world.swarm.torn:
+            self._remember(cycle, ())
             pause(SECOND_LOOK)
-            world, resolved = self._watch.look(vault=True)
-            planned = decide(resolved, world, self._memory, self._clock())
-        return world, planned
+            cycle = self._plan_from_full_read()
+        return cycle.world, cycle.plan
+
+    def _plan_from_full_read(self) -> Cycle:
+        world, resolved = self._watch.look(vault=True)
+        self._planning.forget()
+        return self._planning.decide(resolved, world, self._memory)
 
     def foresee(self, world: World, plan: Plan) -> Forecast:
         """Return all changes that follow from a plan, including those after the next cycle."""
@@ -244,44 +250,58 @@ class Reconciler:
         self._follow_the_clock()
         self._distrust_cache_if_unanswered()
         world, resolved = self._watch.look(vault=vault)
-        plan = decide(resolved, world, self._memory, self._clock())
-        if leads and self._prepare_to_act(world, plan, vault=vault):
-            world = replace(world, swarm=self._watch.swarm.look_at_all())
-            resolved = resolve(self._desired, world)
-            plan = decide(resolved, world, self._memory, self._clock())
+        cycle = self._planning.decide(resolved, world, self._memory)
         if leads:
-            world, plan = self._with_versions_confirmed(resolved, world, plan)
-        if self._reviewed:
-            plan = self._only_reviewed(plan, world, self._reviewed)
-        self._watch.heed(plan, leads=leads)
-        self.outages.record_read(
-            LastRead(
-                swarm=world.swarm, retired=retired_by(plan), generations=world.vault.generations
-            )
-        )
-        if leads:
-            checkable = to_be_checked(resolved.desired, world.swarm)
-            plan = with_unchecked(plan, self._wiring.rechecks.unchecked(checkable))
-            self._write_problems(plan, world)
-            plan = self._auditor.begin(world, plan)
+            return self._act(cycle, vault=vault)
+        return self._only_report(cycle)
+
+    def _only_report(self, cycle: Cycle) -> Step:
+        """Finish a cycle in which another bridge leads."""
+        cycle = self._only_reviewed(cycle)
+        self._follow_up(cycle, leads=False)
+        self._state_log.tell(cycle.plan)
+        self._remember(cycle, ())
+        return Step(cycle.world, cycle.plan, (), self._wiring.lead.leader)
+
+    def _act(self, cycle: Cycle, *, vault: bool) -> Step:
+        """Finish a cycle in which this bridge leads."""
+        # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
+        if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.plan)):
+            cycle = self._planning.after_full_read(cycle, self._memory)
+
+        # Events can be lost and polls can be old, so read again what each write rests on.
+        cycle = self._planning.confirmed(cycle, self._memory)
+        cycle = self._only_reviewed(cycle)
+        self._follow_up(cycle, leads=True)
+
+        # Publish the problems and begin the evidence. Without evidence, a plan may be held.
+        world = cycle.world
+        checkable = to_be_checked(cycle.resolved.desired, world.swarm)
+        plan = with_unchecked(cycle.plan, self._wiring.rechecks.unchecked(checkable))
+        self._write_problems(plan, world)
+        plan = self._auditor.begin(world, plan)
         self._state_log.tell(plan)
+
+        # Carry out the plan. Even if that fails, the cycle is remembered and its evidence closed.
         outcomes: tuple[Outcome, ...] = ()
         try:
-            if leads:
-                self._action_log.follow(world.swarm)
-                outcomes = self._applier.apply(plan, self._must_not_act)
-                self._watch.forget_what_changed(outcomes)
+            self._action_log.follow(world.swarm)
+            due = replace(cycle, plan=plan).due
+            outcomes = self._applier.apply(due, self._must_not_act)
+            self._watch.forget_what_changed(outcomes)
         finally:
-            self._remember(resolved, world, outcomes)
-            if leads:
-                self._auditor.end()
-        self._started_services |= {
-            outcome.action.service_id
-            for outcome in outcomes
-            if isinstance(outcome.action, RollService)
-            and outcome.result in (Result.DONE, Result.UNKNOWN)
-        }
-        return Step(world, plan, outcomes, "" if leads else self._wiring.lead.leader)
+            self._remember(cycle, outcomes)
+            self._auditor.end()
+        self._started_services.update(_updated_services(outcomes))
+        return Step(world, plan, outcomes)
+
+    def _follow_up(self, cycle: Cycle, *, leads: bool) -> None:
+        """Schedule the reads that a plan needs, and keep what an outage of the swarm would need."""
+        self._watch.heed(cycle.plan, leads=leads)
+        world, retired = cycle.world, retired_by(cycle.due)
+        self.outages.record_read(
+            LastRead(swarm=world.swarm, retired=retired, generations=world.vault.generations)
+        )
 
     def _distrust_cache_if_unanswered(self) -> None:
         """Make the next read a full one if the latest call got no answer.
@@ -290,12 +310,6 @@ class Reconciler:
         """
         if self._wiring.swarm.silent_since is not None:
             self.follower.forget()
-
-    def _prepare_to_act(self, world: World, plan: Plan, *, vault: bool) -> bool:
-        """Answer the requests in Vault; return whether the swarm must be read again."""
-        if self._answer_requests(world, fresh=vault or is_written(plan)):
-            return True
-        return needs_full_read(plan) and not self._watch.swarm.is_whole
 
     def _answer_requests(self, world: World, *, fresh: bool) -> bool:
         if self._reviewed:
@@ -308,22 +322,6 @@ class Reconciler:
             return view
 
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
-
-    def _with_versions_confirmed(
-        self, resolved: Asked, world: World, plan: Plan
-    ) -> tuple[World, Plan]:
-        """Reread the paths whose versions services are about to get, and decide again if needed.
-
-        The latest poll may be minutes old, and somebody may have destroyed a version since (I15).
-        """
-        confirmed: set[Source] = set()
-        while sources := paths_to_confirm(plan, world) - confirmed:
-            confirmed |= sources
-            fresh = self._watch.read_again(world, sources)
-            if fresh is not world:
-                world = fresh
-                plan = decide(resolved, world, self._memory, self._clock())
-        return world, plan
 
     def _write_head(self, labels: dict[str, str]) -> None:
         """Write the head of the evidence chain, even after a stop request.
@@ -342,18 +340,22 @@ class Reconciler:
         self._state_log.know(outcome)
         self._auditor.tell(outcome)
 
-    def _only_reviewed(self, plan: Plan, world: World, reviewed: PlanFile) -> Plan:
-        """Return the part of a plan that was reviewed."""
+    def _only_reviewed(self, cycle: Cycle) -> Cycle:
+        """Return the cycle with the part of its plan that was reviewed, if a review applies."""
+        reviewed, world, plan = self._reviewed, cycle.world, cycle.plan
+        if reviewed is None:
+            return cycle
         reviewed_world = as_reviewed(world, plan, reviewed)
         if reviewed_world is not world:
             plan = decide(self._desired, reviewed_world, self._memory, self._clock())
-        return only_planned(plan, world.swarm, reviewed, self._started_services)
+        plan = only_planned(plan, world.swarm, reviewed, self._started_services)
+        return replace(cycle, plan=plan)
 
-    def _remember(self, resolved: Asked, world: World, outcomes: tuple[Outcome, ...]) -> None:
-        memory = remember(resolved, self._memory, world, outcomes, self._clock())
-        values = self._applier.values
-        if values.names and not world.swarm.blind:
-            valid = (v for v in world.swarm.mirrors if v.leased and not v.leased.over)
+    def _remember(self, cycle: Cycle, outcomes: tuple[Outcome, ...]) -> None:
+        memory = self._planning.remember(cycle, self._memory, outcomes)
+        swarm, values = cycle.world.swarm, self._applier.values
+        if values.names and not swarm.blind:
+            valid = (v for v in swarm.mirrors if v.leased and not v.leased.over)
             values.forget_ended({version.docker_name for version in valid})
         self._memory = replace(memory, values=values.names)
 
@@ -379,3 +381,12 @@ class Reconciler:
         self._log.warning(Event.CLOCK_SET, seconds=round(shift, 1))
         self._memory = self._memory.moved(shift)
         self._watch.move(shift)
+        self._planning.forget()
+
+
+def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:
+    """Yield the ids of the services whose update was sent, or may have been."""
+    for outcome in outcomes:
+        was_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
+        if was_sent and isinstance(outcome.action, RollService):
+            yield outcome.action.service_id

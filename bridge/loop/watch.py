@@ -14,9 +14,9 @@ from bridge.config import Configuration
 from bridge.decide.cadence import SECOND_LOOK
 from bridge.decide.resolve import Asked, resolve
 from bridge.loop.wiring import Wiring
-from bridge.model.cycle.actions import CreateSecret, MintGeneration, Tend, TendGeneration, concerns
+from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
 from bridge.model.stored.leased import GenerationView
@@ -70,7 +70,7 @@ class Watch:
         self._rechecks = wiring.rechecks
         self._lookups = Lookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
-        self._lookups_due, self._created_secret = 0.0, False
+        self._lookups_due = 0.0
         self._generations: Mapping[str, GenerationView] = {}
 
     @contextmanager
@@ -139,13 +139,10 @@ class Watch:
             self._watcher.forget_all()
             self._lookups_due = 0.0
         self._watcher.go_on(self._stopping)
-        # An update needs a full read. If one is likely, a partial read would waste a decision.
-        action_likely = self._created_secret
-        self._created_secret = False
         view = self._watcher.view()
         triggered = view.triggered
         answers_trigger = triggered != self._view.triggered
-        swarm = self.swarm.look_at_all() if action_likely or answers_trigger else self.swarm.look()
+        swarm = self.swarm.look_at_all() if answers_trigger else self.swarm.look()
         view, resolved = self._follow_trees(World(view, swarm))
         now = self._clock()
         if answers_trigger:
@@ -224,14 +221,14 @@ class Watch:
     def forget_what_changed(self, outcomes: Iterable[Outcome]) -> None:
         """Drop the cached state that these outcomes have changed, so that it is read again."""
         for outcome in outcomes:
+            if outcome.result == Result.MOVED and not is_renewal(outcome.action):
+                self.swarm.cache.forget()  # a change was missed, and there may be more
             match outcome.action:
                 case TendGeneration(step=Tend.ROTATE) | MintGeneration(rotate=True):
                     # A static role's path holds the time of its last rotation.
                     self._watcher.forget(self._sources_named(concerns(outcome.action)[0]))
                 case TendGeneration(secret_id=secret_id):
                     self._lookups.forget([secret_id])
-                case CreateSecret() if outcome.result == Result.DONE:
-                    self._created_secret = True
                 case _:
                     pass
 

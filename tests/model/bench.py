@@ -175,9 +175,15 @@ class Bench:
         unread = [source for source, age in ages.items() if age == "none"]
         self._run(partial(self.process().step_with_late_answers, former, unread), reads_anew=False)
 
-    def _run(self, step: Callable[[], Step], *, reads_anew: bool = True) -> Plan:
+    def cycle_without_events(self) -> None:
+        """Run a cycle that has heard of no change since the latest ordinary one."""
+        self._run(self.process().step, reads_anew=False, hears_events=False)
+
+    def _run(
+        self, step: Callable[[], Step], *, reads_anew: bool = True, hears_events: bool = True
+    ) -> Plan:
         self.reads_anew = reads_anew
-        for event in self.swarm.happened():
+        for event in self.swarm.happened() if hears_events else ():
             for process in self._processes.values():
                 process.reconciler.follower.heard(event)
         writes = len(self.swarm.writes)

@@ -24,6 +24,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.vault.folder import Unit
 from bridge.model.versions.source import Source
+from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.observe.vault.trigger import Writes
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime import logs
@@ -32,6 +33,7 @@ from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites
 from tests.model.guarded import GuardedWrites
+from tests.model.shortcuts import CheckedPlanner, CheckedView
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
 
 SETTINGS = Settings(
@@ -73,6 +75,7 @@ class Process:
         self._manager = _Manager(bench.swarm, GuardedWrites(bench.swarm, self.desired, bench.fail))
         self._stopped_at: float | None = None
         self._knowledge = Knowledge()
+        self.planner = CheckedPlanner(bench.fail)
         self._began = bench.clock()
         self._swarm_at_step_start = bench.swarm.contents()
 
@@ -86,6 +89,9 @@ class Process:
             patch("bridge.loop.watch.VaultWatcher", self._make_watcher),
             patch("bridge.loop.watch.Verifier", lambda: _Verifier(bench.refuted)),
             patch("bridge.loop.reconcile.Auditor", self._make_auditor),
+            patch("bridge.loop.planning.Planner", lambda: self.planner),
+            patch("bridge.loop.watch.SwarmWatch", self._make_swarm_watch),
+            patch("bridge.observe.swarm.cache.DerivedView", lambda: CheckedView(bench.fail)),
         ):
             self.reconciler = Reconciler(
                 configuration, wiring, clock, logs.logger(), knowledge=self._knowledge
@@ -151,6 +157,10 @@ class Process:
     def _make_watcher(self, *arguments: Any) -> VaultWatcher:
         self._watcher = _EagerWatcher(*arguments)
         return self._watcher
+
+    def _make_swarm_watch(self, *arguments: Any, **named: Any) -> SwarmWatch:
+        self.swarm_watch = SwarmWatch(*arguments, **named)
+        return self.swarm_watch
 
     def _make_auditor(self, *arguments: Any, **named: Any) -> Auditor:
         auditor = _Witness(*arguments, **named)

@@ -14,6 +14,7 @@ from bridge.model.text.times import moment
 from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WOKEN
 from bridge.model.versions.names import state_config_name
 from tests.model.bench import LONGEST_PAUSE, Bench
+from tests.model.runs import step
 from tests.support.fakes import Json
 from tests.support.fakes.cluster import ended
 from tests.support.fakes.store import replicas_of, secrets_of
@@ -51,6 +52,14 @@ class Promises(Bench):
         super().tick()
         self._down_at_tick = self.nodes_down()
         self._follow_updates()
+
+    @step(seconds=(0, 1, 4, 12))
+    def events_are_lost(self, seconds: int) -> None:
+        """The bridge hears of no change, not even its own, and must still write nothing wrong."""
+        self.cycle_without_events()
+        for _ in range(seconds):
+            self.tick()
+            self.cycle_without_events()
 
     def a_version_is_removed(self, secret_id: str) -> None:
         """I1."""

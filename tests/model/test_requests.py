@@ -97,12 +97,12 @@ class Requests(Model):
         self.settings = WITH_REQUESTS
         self.restart()
 
-    def _run(self, step, *, reads_anew=True):
+    def _run(self, step, *, reads_anew=True, hears_events=True):
         """A failed write of an answer ends the cycle, as for the running bridge."""
         if reads_anew and not self.has_trouble:
             return super()._run(step)
         with contextlib.suppress(SwarmError):
-            return super()._run(step, reads_anew=reads_anew)
+            return super()._run(step, reads_anew=reads_anew, hears_events=hears_events)
         return self.plan
 
     def teardown(self) -> None:

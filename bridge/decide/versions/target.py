@@ -322,7 +322,7 @@ def missing_service(name: str, secret: DesiredSecret, swarm: SwarmView, instance
             return message  # a service of this secret was removed, so the name is hardly a typo
 
     listed = {mapping.service for mapping in secret.services}
-    unlisted = [service for service in swarm.service_by_name if service not in listed]
+    unlisted = [service for service in swarm.service_names if service not in listed]
     if suggestion := nearest(name, unlisted):
         return f"{message}: did you mean {suggestion}?"
     return message

@@ -377,6 +377,7 @@ class SwitchAlias:
         creates: File and name of each alias to create, whether it is new or replaces a removed one.
         relabels: The aliases that already have these bytes.
         previous_of: Ids of the services whose previous spec names one of ``removes``.
+        urgent: Whether a deploy fails until then, or brings an invalid or quarantined version.
     """
 
     secret: str
@@ -386,6 +387,7 @@ class SwitchAlias:
     creates: tuple[tuple[str, str], ...] = ()
     relabels: tuple[Alias, ...] = ()
     previous_of: tuple[str, ...] = ()
+    urgent: bool = False
     reason: Reason
     why: str
 

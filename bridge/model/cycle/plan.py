@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import filterfalse
 
 from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.actions import (
     Action,
+    Annotate,
     Chain,
     CreateSecret,
+    NoteState,
+    RemoveSecret,
     RollService,
+    SwitchAlias,
     Tend,
     TendGeneration,
+    WakeUpdater,
 )
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
 from bridge.model.reporting.outage import Outage
 from bridge.model.stored.marks import versions_in
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.vault.view import Seen
+from bridge.model.versions.labels import ENDED, RETIRING, UNUSED
 from bridge.model.versions.source import Source
 
 
@@ -91,16 +99,56 @@ def is_written(plan: Plan) -> bool:
     return not all(map(renews, plan.chains))
 
 
-def needs_full_read(plan: Plan) -> bool:
-    """Return whether a plan has a write that something missed by a partial read could make wrong.
+def needs_fresh_read(chain: Chain) -> bool:
+    """Return whether a chain would be wrong if the objects that it rests on had changed unseen.
 
     Mirroring a KV version is safe: it changes no service, and the engine refuses a taken name.
     """
-    for chain in plan.chains:
-        only_mirrors = all(isinstance(action, CreateSecret) for action in chain)
-        if not (only_mirrors or renews(chain)):
+    only_mirrors = all(isinstance(action, CreateSecret) for action in chain)
+    return not (only_mirrors or renews(chain))
+
+
+def needs_full_read(plan: Plan) -> bool:
+    """Return whether a plan has a write that any object in the swarm could make wrong."""
+    return any(_rests_on_whole_swarm(action) for chain in plan.chains for action in chain)
+
+
+def _rests_on_whole_swarm(action: Action) -> bool:
+    """Return whether an action relies on the absence of a user, or cannot be undone."""
+    match action:
+        case CreateSecret() | RollService() | WakeUpdater() | NoteState():
+            return False
+        case Annotate():
+            is_final = not action.put.keys().isdisjoint((UNUSED, RETIRING, ENDED))
+            return is_final or bool(action.gone) or action.reason == Reason.ADOPTED
+        case SwitchAlias():
+            return bool(action.removes)
+        case _:
+            return not keeps_alive((action,))
+
+
+def may_be_postponed(chain: Chain) -> bool:
+    """Return whether a chain needs a full read, and no service or operator is waiting for it."""
+    return all(_rests_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
+
+
+def _is_urgent(action: Action) -> bool:
+    match action:
+        case RemoveSecret():
+            return False
+        case Annotate():
+            return UNUSED not in action.put
+        case SwitchAlias():
+            return action.urgent
+        case TendGeneration():
+            return action.even_used
+        case _:
             return True
-    return False
+
+
+def without_postponed(plan: Plan) -> Plan:
+    """Return the plan without the chains that may wait for a later full read."""
+    return replace(plan, chains=tuple(filterfalse(may_be_postponed, plan.chains)))
 
 
 def paths_to_confirm(plan: Plan, world: World) -> set[Source]:

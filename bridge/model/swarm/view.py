@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TypeVar
 
@@ -92,6 +92,7 @@ class SwarmView:
             rollout record names. Empty unless some version has several files or an alias, or is
             skipped.
         node_names: Host names by node id.
+        part_of: The view of the whole swarm, if this one has only a group of its objects.
     """
 
     as_of: float
@@ -116,6 +117,7 @@ class SwarmView:
     standing_in_files: frozenset[str] = frozenset()
     needed_files: frozenset[str] = frozenset()
     node_names: Mapping[str, str] = field(default_factory=dict)
+    part_of: SwarmView | None = field(default=None, repr=False, compare=False)
 
     @cached_property
     def blind(self) -> bool:
@@ -140,6 +142,12 @@ class SwarmView:
             return versions  # the set of existing services is unknown
         alive = self.service_by_id.keys() | self.unclear
         return tuple(version.without_gone(alive) for version in versions)
+
+    def with_parsed_versions(self, versions: tuple[SecretVersion, ...]) -> SwarmView:
+        """Return a copy that has these as its ``mirrors``, for a caller that has parsed them."""
+        view = replace(self)
+        vars(view)["mirrors"] = versions
+        return view
 
     def gone_services(self, version: SecretVersion) -> frozenset[str]:
         """Return the ids of the services that a version's labels name and this read lacks."""
@@ -177,6 +185,11 @@ class SwarmView:
     def service_by_name(self) -> Mapping[str, Service]:
         """Services by their full name."""
         return {service.name: service for service in self.services}
+
+    @property
+    def service_names(self) -> Collection[str]:
+        """The names of all services in the swarm, even if this view is only a part of it."""
+        return (self.part_of or self).service_by_name.keys()
 
     @cached_property
     def service_by_id(self) -> Mapping[str, Service]:

@@ -15,8 +15,8 @@ elect another leader. So the whole swarm is read again
 4. if an object is older than before: the swarm was restored, or a manager lags,
 5. after a read that failed halfway, or in which something was not understood.
 
-Risky writes rest on a full read (``needs_full_read``). A partial read only finds out whether
-there is something to do. If it misses a change, the action is late, but never wrong.
+Before a write, the loop reads again what the write rests on (``docs/design/cost.md``). So if a
+partial read misses a change, an action is late, but never wrong.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
 from bridge.model.versions.names import state_config_name
+from bridge.observe.swarm.by_group import DerivedView
 
 WHOLE = 60.0
 """Seconds between two full reads."""
@@ -45,8 +46,11 @@ RECENT, RECENT_AT_MOST = 3.0, 15.0
 
 MOST_SERVICES = 50
 MOST_SECRETS = 10
-"""Most objects that are requested by their ids: services in one request, Docker secrets in one
-each. If there are more, everything is listed."""
+"""Objects that are always requested by their ids: services in one request, Docker secrets in one
+each."""
+
+SHARE_OF_SERVICES, SHARE_OF_SECRETS = 1 / 4, 1 / 10
+"""In a large swarm, the shares of all objects above which listing everything is cheaper."""
 
 Event = Mapping[str, Any]
 
@@ -84,11 +88,13 @@ class Again:
         services: Ids of the services to read again, with their tasks.
         secrets: Ids of the Docker secrets.
         config: Whether to read the state config again.
+        nodes: Whether to confirm that no node has changed.
     """
 
     services: frozenset[str] = frozenset()
     secrets: frozenset[str] = frozenset()
     config: bool = False
+    nodes: bool = False
 
 
 @dataclass(slots=True)
@@ -99,6 +105,7 @@ class _Outdated:
     services: set[str] = field(default_factory=set)
     secrets: set[str] = field(default_factory=set)
     config: bool = False
+    nodes: bool = False
 
     def take(self, event: Event, instance: str) -> None:
         """Invalidate the object that an event names, or everything if it is not understood."""
@@ -117,16 +124,19 @@ class _Outdated:
                 self.config = self.config or name in (None, state_config_name(instance))
             case _:
                 self.everything = True
-        if self.everything or self.is_much:
-            # A standby receives events for weeks without a read, so the sets must not grow.
+
+    def limit_to(self, view: SwarmView) -> None:
+        """Invalidate everything instead, if a full read of this swarm is cheaper."""
+        most_services = max(MOST_SERVICES, SHARE_OF_SERVICES * len(view.services))
+        most_secrets = max(MOST_SECRETS, SHARE_OF_SECRETS * len(view.secrets))
+        if (
+            self.everything
+            or len(self.services) > most_services
+            or len(self.secrets) > most_secrets
+        ):
             self.everything = True
             self.services.clear()
             self.secrets.clear()
-
-    @property
-    def is_much(self) -> bool:
-        """Whether a full read is cheaper than a partial one."""
-        return len(self.services) > MOST_SERVICES or len(self.secrets) > MOST_SECRETS
 
 
 class SwarmCache:
@@ -143,7 +153,9 @@ class SwarmCache:
         self._instance = instance
         self._lock = threading.Lock()
         self._observation: Seen | None = None
+        self._derived = DerivedView()
         self._full_read_at = 0.0
+        self._moving: frozenset[str] = frozenset()
         self._recent: frozenset[str] = frozenset()
         self._recent_at = 0.0
         self._listening = self._stopped = False
@@ -165,21 +177,42 @@ class SwarmCache:
         """Invalidate the object that an event names."""
         with self._lock:
             self._outdated.take(event, self._instance)
+            # A standby receives events for weeks without a read, so the sets must not grow.
+            self._outdated.limit_to(self.view)
 
     # --- called by the cycle's thread -------------------------------------------------------------
+
+    @property
+    def view(self) -> SwarmView:
+        """The latest observation, by version. It stays the same object while nothing changes."""
+        return self._derived.view
 
     @property
     def due(self) -> float:
         """The time to read the recently rotated services; infinity if there are none."""
         if not self._recent:
             return inf
-        # More than one batch forces a full read, which is slower, so it is done less often.
         batches = ceil(len(self._recent) / MOST_SERVICES)
         return self._recent_at + min(RECENT * batches, RECENT_AT_MOST)
 
     def forget(self) -> None:
         """Make the next read a full one."""
         self._observation = None
+
+    def invalidate(
+        self,
+        *,
+        services: Iterable[str] = (),
+        secrets: Iterable[str] = (),
+        config: bool = False,
+        nodes: bool = False,
+    ) -> None:
+        """Have the next read refresh these objects, given by their ids."""
+        with self._lock:
+            self._outdated.services.update(services)
+            self._outdated.secrets.update(secrets)
+            self._outdated.config |= config
+            self._outdated.nodes |= nodes
 
     def stop(self) -> None:
         """Make every read a full one from now on."""
@@ -201,16 +234,18 @@ class SwarmCache:
             return None
         if now >= self._full_read_at + WHOLE or observation.view.unread:
             return None
-        outdated.services |= moving(observation.by_version, self._instance)
+        outdated.services |= self._moving
         if now >= self.due:
             outdated.services |= self._recent
             self._recent_at = now
-        if outdated.is_much:
+        outdated.limit_to(observation.view)
+        if outdated.everything:
             return None
         return observation, Again(
             services=frozenset(outdated.services),
             secrets=frozenset(outdated.secrets),
             config=outdated.config,
+            nodes=outdated.nodes,
         )
 
     def keep(self, observation: Seen, now: float | None = None) -> None:
@@ -219,10 +254,14 @@ class SwarmCache:
         Args:
             now: The time at which the read began, if it was a full one.
         """
+        ids, changed = self._derived.follow(observation.view, observation.rollout)
         self._observation = observation
+        self._moving = (self._moving - ids) | moving(changed, self._instance)
+        self._recent = (self._recent - ids) | rotated_lately(changed, self._instance)
         if now is not None:
             self._full_read_at = self._recent_at = now
-            self._recent = rotated_lately(observation.by_version, self._instance)
+            if self._recent:
+                self._recent = rotated_lately(self.view, self._instance)
 
 
 def moving(view: SwarmView, instance: str) -> frozenset[str]:

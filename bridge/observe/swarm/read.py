@@ -40,7 +40,7 @@ from bridge.model.versions.labels import (
     read_by_name,
 )
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import Again, Seen
+from bridge.observe.swarm.cache import MOST_SERVICES, Again, Seen
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
@@ -141,13 +141,16 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
     Returns:
         None if a full read is needed: a service is gone, but its tasks may still run; an object
             is older than before, so the swarm was restored or this manager lags; or something is
-            not understood.
+            not understood. So it is, too, if a node has changed, or if a spec names a Docker secret
+            whose creation was missed.
 
     Raises:
         SwarmError: The swarm gives no usable answer, or refuses requests for single objects.
     """
     refreshed: Seen | None = observation
     try:
+        if refresh.nodes and not _has_same_nodes(swarm, observation):
+            return None
         if refresh.services:
             refreshed = _refresh_services(swarm, observation, refresh.services)
         if refreshed and refresh.secrets:
@@ -157,13 +160,39 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
             refreshed = replace(refreshed, view=replace(refreshed.view, **state))
     except NOT_UNDERSTOOD:
         return None
+    if refreshed and _names_unknown_secret(refreshed, refresh.services):
+        return None
     return refreshed
 
 
+def _has_same_nodes(swarm: Swarm, observation: Seen) -> bool:
+    raws = swarm.nodes()
+    down = {node for node, is_down in map(_node, raws) if is_down}
+    written = dict(map(_node_written, raws))
+    same_states = down == observation.down and written == observation.nodes_written
+    return same_states and surroundings_of(raws) == observation.view.nodes
+
+
+def _names_unknown_secret(observation: Seen, service_ids: Collection[str]) -> bool:
+    """Return whether a spec names a Docker secret that the view lacks, though it exists."""
+    for service_id in service_ids:
+        service = observation.view.service_by_id.get(service_id)
+        if service and not service.secret_ids <= observation.indexes.keys():
+            return True
+    return False
+
+
 def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> Seen | None:
-    raws = swarm.services(ids)
-    raw_tasks = swarm.tasks([_text(raw["ID"]) for raw in raws]) if raws else []
-    after = dict(map(_id_and_index, swarm.services(ids)))
+    raws: list[Json] = []
+    raw_tasks: list[Json] = []
+    after: dict[str, int] = {}
+    ordered = sorted(ids)
+    for start in range(0, len(ordered), MOST_SERVICES):
+        batch = ordered[start : start + MOST_SERVICES]
+        listed = swarm.services(batch)
+        raws += listed
+        raw_tasks += swarm.tasks([_text(raw["ID"]) for raw in listed]) if listed else []
+        after.update(map(_id_and_index, swarm.services(batch)))
     if after.keys() != set(ids) or _has_older_index(after, observation.indexes):
         return None
     tasks = [_task(raw, observation.down, observation.known) for raw in raw_tasks]

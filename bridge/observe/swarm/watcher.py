@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
+from math import inf
 
 from bridge.errors import NotFound, NotGranted, SwarmRefused
 from bridge.model.configuration.desired import Rollout
@@ -12,6 +14,9 @@ from bridge.observe.swarm.read import see_again, see_swarm
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
+
+SHARED_FOR, SHARED_AT_MOST = 3.0, 1.0
+"""How long a full read serves further writes: as a multiple of its duration, and in seconds."""
 
 
 class SwarmWatch:
@@ -24,6 +29,7 @@ class SwarmWatch:
     Attributes:
         cache: Must receive the swarm's events; until it does, every read is a full one.
         is_whole: Whether the latest read was a full one.
+        full_read_took: The duration of the latest full read, in seconds.
     """
 
     def __init__(
@@ -36,6 +42,14 @@ class SwarmWatch:
         self._container = this_container()
         self.cache = SwarmCache(instance)
         self.is_whole = True
+        self.full_read_took = 0.0
+        self._full_read_ended = -inf
+
+    @property
+    def has_fresh_full_read(self) -> bool:
+        """Whether a full read has ended so recently that another one would hardly be newer."""
+        shared_for = min(SHARED_FOR * self.full_read_took, SHARED_AT_MOST)
+        return self._clock.boot() < self._full_read_ended + shared_for
 
     def look(self) -> SwarmView:
         """Read the changed and changing objects, or the whole swarm if they are not known.
@@ -49,7 +63,30 @@ class SwarmWatch:
             return self.look_at_all()
         self.cache.keep(observation)
         self.is_whole = False
-        return observation.by_version
+        return self.cache.view
+
+    def read_again(self, ids: Collection[str]) -> SwarmView:
+        """Read these services and Docker secrets, the state config and the nodes, like ``look``.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        view = self.cache.view
+        self.cache.invalidate(
+            services=view.service_by_id.keys() & ids,
+            secrets=view.secret_by_id.keys() & ids,
+            config=True,
+            nodes=True,
+        )
+        return self.look()
+
+    def share_full_read(self) -> SwarmView:
+        """Return a fresh full read with the changes that are known since, or make a new one.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        return self.look() if self.has_fresh_full_read else self.look_at_all()
 
     def look_at_all(self) -> SwarmView:
         """Read the whole swarm.
@@ -64,7 +101,9 @@ class SwarmWatch:
         observation = replace(observation, view=view, rollout=self._rollout)
         self.cache.keep(observation, now)
         self.is_whole = True
-        return observation.by_version
+        self._full_read_ended = self._clock.boot()
+        self.full_read_took = self._full_read_ended - now
+        return self.cache.view
 
     def _read_partially(self, observation: Seen, refresh: Again) -> Seen | None:
         """Read some objects again; return None if a full read is needed."""

@@ -1,0 +1,1 @@
+"""Reuses the results of ``decide`` for the secrets that no change has touched."""

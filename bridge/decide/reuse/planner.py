@@ -1,0 +1,240 @@
+"""Makes the plan of a cycle from a decision about what has changed, and from earlier results.
+
+The plan equals that of ``decide`` for the whole world, but for the order of its reports.
+``docs/design/cost.md`` says why.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+
+from bridge.decide.context import Context
+from bridge.decide.cycle import Decided, decide_in_steps
+from bridge.decide.remember import remember
+from bridge.decide.resolve import Asked
+from bridge.decide.reuse.inputs import changed_inputs, changes_everything
+from bridge.decide.reuse.results import SecretResult, concerns_whole_swarm, results_of
+from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, concerns
+from bridge.model.cycle.memory import Memory, Outcome
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.swarm.links import Group, Key, Links, secret_key, service_key
+
+_Place = tuple[tuple[int, ...], float, str]
+"""A waiting service's rank, its position in the configuration, and its name."""
+
+
+class Planner:
+    """``decide`` and ``remember`` for successive cycles, at a cost that follows the changes.
+
+    It does no I/O, and losing its state only costs time.
+
+    Attributes:
+        decided: How many secrets the latest plan was decided for; the others' results were reused.
+    """
+
+    def __init__(self) -> None:
+        self.decided = 0
+        self._links = Links()
+        self._inputs: Context | None = None
+        self._is_reusable = False
+        self._plan = Plan(chains=(), holds=(), conditions=())
+        self._results: dict[str, SecretResult] = {}
+        self._rollouts: dict[str, RolloutStatus] = {}
+        self._queue: dict[str, _Place] = {}
+        self._positions: dict[str, int] = {}
+        self._unsteady: set[Key] = set()
+        self._unremembered: set[Key] | None = None
+
+    @property
+    def waiting(self) -> int:
+        """The number of services that wait only for ``max_in_flight``."""
+        return len(self._queue)
+
+    def forget(self) -> None:
+        """Make the next decision one about everything."""
+        self._inputs = None
+
+    def decide(
+        self, resolved: Asked, world: World, memory: Memory, now: float, *, postpones: bool = False
+    ) -> Plan:
+        """Return the plan of a cycle.
+
+        Args:
+            postpones: Whether the caller leaves out the chains that ``may_be_postponed``. Those of
+                earlier decisions are then repeated as they were.
+        """
+        inputs = Context(resolved.desired, world, memory, now, resolved.holds)
+        before, self._inputs = self._inputs, None  # after an error, nothing is reused
+        keys = self._follow(inputs)
+        if before is None or changes_everything(before, inputs):
+            self._decide_all(resolved, inputs)
+        else:
+            keys.update(changed_inputs(before, inputs), self._due_keys(before, inputs, postpones))
+            self._decide_group(keys, resolved, inputs)
+        if self._is_reusable:
+            self._inputs = inputs
+        return self._plan
+
+    def remember(
+        self, resolved: Asked, memory: Memory, world: World, outcomes: Iterable[Outcome], now: float
+    ) -> Memory:
+        """Return the memory for the next cycle, given the inputs of the latest decision."""
+        keys, self._unremembered = self._unremembered, set()
+        if keys is None:
+            return remember(resolved, memory, world, outcomes, now)
+        outcomes = tuple(outcomes)
+        if not (keys or outcomes):
+            return memory
+        group = self._links.group_of(keys)
+        part, part_world = _part_of(resolved, world, group)
+        return _with_others(remember(part, memory, part_world, outcomes, now), memory, group)
+
+    def basis_of(self, chains: Iterable[Chain]) -> set[str]:
+        """Return the ids of the services and Docker secrets from which chains were decided."""
+        return self._links.group_of(_keys_of(chains)).ids
+
+    # --- what to decide ---------------------------------------------------------------------------
+
+    def _follow(self, inputs: Context) -> set[Key]:
+        """Index the inputs; return the keys of the objects that have changed."""
+        keys = self._links.follow_configuration(inputs.desired.secrets)
+        if keys:
+            listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
+            self._positions = {name: index for index, name in enumerate(dict.fromkeys(listed))}
+            keys.update(map(service_key, self._queue))  # their order may be another now
+        return keys | self._links.follow_swarm(inputs.swarm)
+
+    def _due_keys(self, before: Context, inputs: Context, postpones: bool) -> Iterator[Key]:
+        """Yield the keys that must be decided even though their objects have not changed."""
+        swarm, now = inputs.swarm, inputs.now
+        yield from self._unsteady
+        for name, result in self._results.items():
+            if result.valid_until <= now or (result.postponed and not postpones):
+                yield secret_key(name)
+        yield from map(secret_key, (*swarm.wishes, *swarm.fields))
+        yield from (secret_key(hold.secret) for hold in inputs.unmet)
+        for backoff in inputs.memory.backoffs.values():
+            yield from map(secret_key, backoff.secrets)
+            yield service_key(backoff.service)
+        if swarm is not before.swarm and swarm.service_names != before.swarm.service_names:
+            # The hold of a missing service suggests the most similar name.
+            missing = (h for h in self._plan.holds if h.reason == Reason.SERVICE_MISSING)
+            yield from (secret_key(hold.secret) for hold in missing)
+
+    def _with_next_in_turn(self, group: Group, inputs: Context) -> Group:
+        """Add one more waiting service than there are places, so all later ones go on waiting."""
+        changed = group.services
+        places = (place for name, place in self._queue.items() if name not in changed)
+        first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, places)
+        if not first:
+            return group
+        others = self._links.group_of(service_key(name) for *_, name in first)
+        return Group(group.keys | others.keys)
+
+    # --- deciding ---------------------------------------------------------------------------------
+
+    def _decide_all(self, resolved: Asked, inputs: Context) -> None:
+        self._results.clear()
+        self._rollouts.clear()
+        self._queue.clear()
+        self._unremembered = None
+        decided = decide_in_steps(resolved, inputs.world, inputs.memory, inputs.now)
+        self._plan, self.decided = decided.plan, len(resolved.desired.secrets)
+        self._is_reusable = not concerns_whole_swarm(decided)
+        if self._is_reusable:
+            self._keep(decided, results_of(decided))
+
+    def _decide_group(self, keys: set[Key], resolved: Asked, inputs: Context) -> None:
+        if not keys:
+            self.decided = 0
+            return
+        group = self._with_next_in_turn(self._links.group_of(keys), inputs)
+        part, world = _part_of(resolved, inputs.world, group)
+        decided = decide_in_steps(part, world, inputs.memory, inputs.now)
+        if concerns_whole_swarm(decided):
+            self._decide_all(resolved, inputs)
+            return
+
+        for name in group.secrets:
+            self._results.pop(name, None)
+        for name in group.services:
+            self._rollouts.pop(name, None)
+            self._queue.pop(name, None)
+        reused = list(self._results.values())
+        self._keep(decided, results_of(decided))
+        if self._unremembered is not None:
+            self._unremembered |= group.keys
+        self.decided = len(part.desired.secrets)
+        self._plan = self._joined(decided.plan, reused, inputs)
+
+    def _keep(self, decided: Decided, results: dict[str, SecretResult]) -> None:
+        self._results.update(results)
+        self._rollouts.update(decided.plan.rollouts)
+        for users in decided.services.users.values():
+            for rollout in users:
+                if rollout.queued is not None:
+                    name = rollout.service.name
+                    self._queue[name] = (rollout.queued, self._positions.get(name, inf), name)
+        # An update that names no secret must be decided again, too.
+        self._unsteady = set(_service_ids(decided.plan.chains))
+
+    def _joined(self, plan: Plan, reused: Sequence[SecretResult], inputs: Context) -> Plan:
+        """Return the plan of a group, completed with the results of all other secrets."""
+        results = dict(self._results)
+        configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
+        ordered = (*configured, *results.values())
+        moving = plan.moving or any(result.is_rolling for result in reused)
+        wake_at = min((result.wake_at for result in reused), default=inf)
+        wake_at = min(wake_at, plan.wake_at or inf)
+        return replace(
+            plan,
+            chains=(*plan.chains, *[chain for result in reused for chain in result.postponed]),
+            holds=tuple([hold for result in ordered for hold in result.holds]),
+            conditions=tuple([result.condition for result in ordered if result.condition]),
+            notices=tuple([notice for result in ordered for notice in result.notices]),
+            wake_at=None if wake_at == inf else wake_at,
+            rolling=plan.rolling or moving,
+            moving=moving,
+            rollouts=dict(self._rollouts),
+            unconfirmed=plan.unconfirmed.union(*[r.unconfirmed for r in reused if r.unconfirmed]),
+        )
+
+
+def _part_of(resolved: Asked, world: World, group: Group) -> tuple[Asked, World]:
+    names = group.secrets
+    secrets = tuple([secret for secret in resolved.desired.secrets if secret.name in names])
+    part = replace(resolved, desired=replace(resolved.desired, secrets=secrets))
+    return part, replace(world, swarm=group.view_of(world.swarm))
+
+
+def _keys_of(chains: Iterable[Chain]) -> Iterator[Key]:
+    for chain in chains:
+        for action in chain:
+            yield from map(secret_key, concerns(action)[0])
+        yield from _service_ids([chain])
+
+
+def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
+    for chain in chains:
+        yield from (a.service_id for a in chain if isinstance(a, RollService | WakeUpdater))
+
+
+def _with_others(part: Memory, before: Memory, group: Group) -> Memory:
+    """Return a group's new memory, completed with what is remembered of all other objects."""
+    ids, names = group.ids, group.secrets
+    return replace(
+        part,
+        seen={k: v for k, v in before.seen.items() if k not in names} | dict(part.seen),
+        watches={k: v for k, v in before.watches.items() if k not in ids} | dict(part.watches),
+        lease_ends={k: v for k, v in before.lease_ends.items() if k not in ids}
+        | dict(part.lease_ends),
+        dates={k: v for k, v in before.dates.items() if k[0] not in ids} | dict(part.dates),
+        met={k: v for k, v in before.met.items() if k[0] not in ids} | dict(part.met),
+        trials={k: v for k, v in before.trials.items() if k[0] not in ids} | dict(part.trials),
+    )

@@ -1,0 +1,183 @@
+"""Splits a decision by secret, and says for how long each part stays true without a change."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from math import inf
+
+from bridge.decide.context import Context
+from bridge.decide.cycle import Decided
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.observed import is_own
+from bridge.decide.services.progress import on_trial
+from bridge.decide.versions.overdue import age_of
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.actions import Chain, concerns
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.plan import may_be_postponed
+from bridge.model.cycle.rollout import Phase
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.requests import Do
+from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.task_history import RECOVERED
+
+AT_ONCE = -inf
+"""The deadline of a result that is not reused."""
+
+_WAITS_FOR_OTHERS = frozenset(
+    (Reason.WAITING_FOR_TURN, Reason.WAITING_FOR_WAVE, Reason.ALIAS_SWITCHING)
+)
+"""Holds that last until a service or an action has had its turn, however long that takes."""
+
+
+@dataclass(kw_only=True, slots=True)
+class SecretResult:
+    """The part of a plan that concerns one secret.
+
+    Attributes:
+        postponed: Its chains, if all of them may wait for a later full read.
+        unconfirmed: As in ``Plan``.
+        is_rolling: Whether any of its services is reported as rolling.
+        wake_at: As in ``Plan``; infinity if there is no such time.
+        valid_until: The time from which it must be decided again, even without a change.
+    """
+
+    condition: Condition | None = None
+    holds: tuple[Hold, ...] = ()
+    notices: tuple[Hold, ...] = ()
+    postponed: tuple[Chain, ...] = ()
+    unconfirmed: frozenset[str] = frozenset()
+    is_rolling: bool = False
+    wake_at: float = inf
+    valid_until: float = inf
+
+
+def concerns_whole_swarm(decided: Decided) -> bool:
+    """Return whether a rule has looked at unlinked objects, or would have if it had seen them."""
+    swarm = decided.context.swarm
+    if swarm.unread or not swarm.has_state:
+        return True
+    if decided.credentials.frozen:
+        return True  # what is missing is compared with the number of all secrets
+    if any(request.do == Do.ADOPT for request in swarm.wishes.values()):
+        return True  # it searches all hand-made Docker secrets
+    for rollout in _rollouts(decided):
+        is_due = any(binding.swap for binding in rollout.bindings.values())
+        if is_due and is_own(rollout.service, decided.context):
+            return True  # the bridge's own service comes after all others
+    return False
+
+
+def results_of(decided: Decided) -> dict[str, SecretResult]:
+    """Return each secret's result by its name; the empty name has the holds on all of them."""
+    results = _reports_by_secret(decided)
+    now = decided.context.now
+    for name, at in _wakeups(decided):
+        if at > now:
+            results[name].wake_at = min(results[name].wake_at, at)
+        if at >= now:
+            results[name].valid_until = min(results[name].valid_until, at)
+    for name, at in _young_task_deadlines(decided):
+        results[name].valid_until = min(results[name].valid_until, at)
+    for name in _unsteady_secrets(decided):
+        results[name].valid_until = AT_ONCE
+    return dict(results)
+
+
+def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
+    plan = decided.plan
+    results: defaultdict[str, SecretResult] = defaultdict(SecretResult)
+    for condition in plan.conditions:
+        result = results[condition.name]
+        result.condition = condition
+        result.is_rolling = any(service.state == State.ROLLING for service in condition.services)
+    for hold in plan.holds:
+        results[hold.secret].holds += (hold,)
+    for notice in plan.notices:
+        results[notice.secret].notices += (notice,)
+    for chain in filter(may_be_postponed, plan.chains):
+        [name], _ = concerns(chain[0])
+        results[name].postponed += (chain,)
+    for target in decided.versions.targets:
+        results[target.secret.name].unconfirmed = target.ended
+    return results
+
+
+def _rollouts(decided: Decided) -> Iterator[ServiceRollout]:
+    for users in decided.services.users.values():
+        yield from users
+
+
+def _wakeups(decided: Decided) -> Iterator[tuple[str, float]]:
+    """Yield each wakeup time after the name of a secret that it concerns."""
+    context = decided.context
+    wakeups = list(decided.decision.wake_by_secret)
+    wakeups += ((hold.secret, hold.until) for hold in decided.decision.holds if hold.until)
+    for name, users in decided.services.users.items():
+        wakeups += ((name, at) for rollout in users for at in rollout.wake)
+    yield from wakeups
+
+    # A time that names no secret, such as that of the next window, may concern any of them.
+    unassigned = set(decided.decision.wake).difference(at for _, at in wakeups)
+    for condition in decided.plan.conditions:
+        yield from ((condition.name, at) for at in unassigned)
+    for target in decided.versions.targets:
+        if age := age_of(target, context.world, context.now):
+            yield target.secret.name, age.overdue_at
+
+
+def _young_task_deadlines(decided: Decided) -> Iterator[tuple[str, float]]:
+    """Yield the times at which a task stops being recent, for which the rules set no wakeup."""
+    swarm, now = decided.context.swarm, decided.context.now
+    for name, users in decided.services.users.items():
+        for rollout in users:
+            for task in swarm.tasks_by_service.get(rollout.service.id, ()):
+                for start in (task.created, task.seen):
+                    ends = (start + RECOVERED, start + LATELY)
+                    yield from ((name, at) for at in ends if at >= now)
+
+
+def _unsteady_secrets(decided: Decided) -> Iterator[str]:
+    """Yield the names of the secrets whose result may change with time alone, or with others."""
+    context, plan = decided.context, decided.plan
+    if context.swarm.torn:
+        # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
+        yield from (condition.name for condition in plan.conditions)
+    for chain in plan.chains:
+        if not may_be_postponed(chain):
+            yield from (name for action in chain for name in concerns(action)[0])
+    for hold in plan.holds:
+        if not hold.secret or (hold.waits and hold.reason not in _WAITS_FOR_OTHERS):
+            yield hold.secret
+    for target in decided.versions.targets:
+        if _is_unsteady_in_vault(target):
+            yield target.secret.name
+    for name, users in decided.services.users.items():
+        if not all(_is_steady(rollout, context) for rollout in users):
+            yield name
+    yield from context.unmapped
+    yield from (hold.secret for hold in context.unmet)
+
+
+def _is_unsteady_in_vault(target: Target) -> bool:
+    """Return whether Vault's answer is in doubt or unusable, or a generation is being replaced."""
+    if target.hold or target.create or target.unproven or target.urgent:
+        return True
+    valid = [version for version in target.own if version.leased and not version.leased.ended]
+    return len(valid) > 1
+
+
+def _is_steady(rollout: ServiceRollout, context: Context) -> bool:
+    status = rollout.status
+    if status.phase not in (Phase.IDLE, Phase.DEFERRED) or rollout.moving or rollout.is_counted:
+        return False
+    if status.lacks_tasks or status.unhealthy or status.resting:
+        return False
+    if rollout.wake_updater or rollout.observed.verification:
+        return False
+    if rollout.service.desired_tasks and on_trial(rollout.service, context.swarm, context.instance):
+        return False  # the time for which it is watched counts
+    tasks = context.swarm.tasks_by_service.get(rollout.service.id, ())
+    return not any(task.lost for task in tasks)

@@ -1,0 +1,143 @@
+"""Turns an observation into a plan that may be carried out: decides, and reads again before writes.
+
+``docs/design/cost.md`` says which write needs which read, and why that is enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from math import inf
+
+from bridge.decide.cadence import full_read_pause
+from bridge.decide.resolve import Asked, resolve
+from bridge.decide.reuse.planner import Planner
+from bridge.loop.watch import Watch
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.memory import Memory, Outcome
+from bridge.model.cycle.plan import (
+    Plan,
+    needs_fresh_read,
+    needs_full_read,
+    paths_to_confirm,
+    without_postponed,
+)
+from bridge.model.cycle.world import World
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.source import Source
+from bridge.observe.swarm.cache import WHOLE
+from bridge.runtime.clock import Clock
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Cycle:
+    """A plan with its inputs.
+
+    Attributes:
+        has_full_read: Whether the view of the swarm rests on a fresh full read.
+        postpones: Whether the chains that may be postponed wait for a later full read.
+    """
+
+    resolved: Asked
+    world: World
+    plan: Plan
+    has_full_read: bool
+    postpones: bool
+
+    @property
+    def due(self) -> Plan:
+        """The plan with only the chains that are carried out now."""
+        return without_postponed(self.plan) if self.postpones else self.plan
+
+
+class Planning:
+    """Makes the plans of one bridge."""
+
+    def __init__(self, configured: Desired, watch: Watch, clock: Clock) -> None:
+        self._configured = configured
+        self._watch = watch
+        self._clock = clock
+        self._planner = Planner()
+        self._decided_all_at = -inf
+        self._read_for_writes_at = -inf
+
+    def forget(self) -> None:
+        """Reuse no earlier result in the next decision."""
+        self._planner.forget()
+        self._decided_all_at = self._clock.boot()
+
+    def decide(self, resolved: Asked, world: World, memory: Memory) -> Cycle:
+        """Decide on the latest observation."""
+        swarm, now = self._watch.swarm, self._clock.boot()
+        if swarm.is_whole and now >= self._decided_all_at + WHOLE:
+            self.forget()  # a result that was reused by mistake does not last
+        has_full_read = swarm.is_whole or swarm.has_fresh_full_read
+        pause = full_read_pause(swarm.full_read_took, self._planner.waiting)
+        postpones = not has_full_read and now < self._read_for_writes_at + pause
+        plan = self._planner.decide(resolved, world, memory, self._clock(), postpones=postpones)
+        return Cycle(
+            resolved=resolved,
+            world=world,
+            plan=plan,
+            has_full_read=has_full_read,
+            postpones=postpones,
+        )
+
+    def after_full_read(self, cycle: Cycle, memory: Memory) -> Cycle:
+        """Read the whole swarm, and decide again.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        return self._decide_on(self._watch.swarm.look_at_all(), cycle, memory)
+
+    def confirmed(self, cycle: Cycle, memory: Memory) -> Cycle:
+        """Read again what the due writes rest on, and decide again until all of them have that.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        read_ids: set[str] | None = None
+        read_paths: set[Source] = set()
+        while True:
+            due = cycle.due
+            if needs_full_read(due) and not cycle.has_full_read:
+                cycle = self.after_full_read(cycle, memory)
+            elif (ids := self._unconfirmed_ids(due, read_ids)) is not None:
+                read_ids = ids | (read_ids or set())
+                swarm = self._watch.swarm.read_again(ids)
+                if swarm is not cycle.world.swarm:
+                    cycle = self._decide_on(swarm, cycle, memory)
+            elif paths := paths_to_confirm(due, cycle.world) - read_paths:
+                # The latest poll may be minutes old, and a version may be destroyed by now (I15).
+                read_paths |= paths
+                world = self._watch.read_again(cycle.world, paths)
+                if world is not cycle.world:
+                    cycle = self.decide(cycle.resolved, world, memory)
+            else:
+                break
+        if needs_full_read(due):
+            self._read_for_writes_at = self._clock.boot()
+        return cycle
+
+    def remember(self, cycle: Cycle, memory: Memory, outcomes: Iterable[Outcome]) -> Memory:
+        """Return the memory for the next cycle."""
+        return self._planner.remember(cycle.resolved, memory, cycle.world, outcomes, self._clock())
+
+    def _unconfirmed_ids(self, plan: Plan, read_ids: set[str] | None) -> set[str] | None:
+        """Return the ids that must still be read for a plan; None if no read is needed.
+
+        Args:
+            read_ids: The ids that this cycle has read for its writes; None if it made no such read.
+        """
+        chains = [chain for chain in plan.chains if needs_fresh_read(chain)]
+        if not chains or self._watch.swarm.is_whole:
+            return None
+        ids = self._planner.basis_of(chains)
+        if read_ids is None:
+            return ids  # even without any, the state config is read
+        return (ids - read_ids) or None
+
+    def _decide_on(self, swarm: SwarmView, cycle: Cycle, memory: Memory) -> Cycle:
+        world = replace(cycle.world, swarm=swarm)
+        return self.decide(resolve(self._configured, world), world, memory)

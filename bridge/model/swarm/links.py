@@ -1,0 +1,248 @@
+"""Finds the part of a swarm that a change can affect.
+
+Each service, Docker secret and configured secret has keys: its own id and names, and those that it
+mentions. Objects that share a key are linked. No rule looks beyond the objects that are linked to
+its subject, directly or through others, so each such group can be judged by itself.
+``docs/design/cost.md`` lists the exceptions.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import NamedTuple, TypeVar
+
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.stored.docker_secret import SECRET, DockerSecret
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import ALIAS_OF, PREFIX
+
+Key = Hashable
+"""The id of an object in the swarm, or a pair of a kind and a name."""
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+_SECRET, _SERVICE = "secret", "service"
+_VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
+
+
+def secret_key(name: str) -> Key:
+    """Return the key of a secret, by its name in the configuration."""
+    return _SECRET, name
+
+
+def service_key(name: str) -> Key:
+    """Return the key of a service name, whether a service has it or not."""
+    return _SERVICE, name
+
+
+def docker_name_key(name: str) -> Key:
+    """Return the key that a Docker secret's name shares with its other versions."""
+    return "name", _VERSION_SUFFIX.sub("", name.lower())
+
+
+def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
+    """Return the keys that were added or removed, or have another value."""
+    if before is after:
+        return []
+    # Most values are the very same objects, which is quicker to see than that they are equal.
+    replaced = [key for key, value in after.items() if before.get(key) is not value]
+    changed = [key for key in replaced if before.get(key) != after[key]]
+    if changed or len(before) != len(after):
+        changed += before.keys() - after.keys()
+    return changed
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """Linked objects, given by their keys, which include those of objects that were removed."""
+
+    keys: frozenset[Key]
+
+    @property
+    def ids(self) -> set[str]:
+        """Ids of the services, Docker secrets and lost tasks."""
+        return {key for key in self.keys if isinstance(key, str)}
+
+    @property
+    def secrets(self) -> set[str]:
+        """Names of the secrets, configured or not."""
+        return self._names(_SECRET)
+
+    @property
+    def services(self) -> set[str]:
+        """Names of the services, existing or not."""
+        return self._names(_SERVICE)
+
+    def _names(self, kind: str) -> set[str]:
+        return {key[1] for key in self.keys if isinstance(key, tuple) and key[0] == kind}
+
+    def view_of(self, swarm: SwarmView) -> SwarmView:
+        """Return a view with only the group's services, tasks and Docker secrets."""
+        ids = self.ids
+        return replace(
+            swarm,
+            secrets=tuple([secret for secret in swarm.secrets if secret.id in ids]),
+            services=tuple([service for service in swarm.services if service.id in ids]),
+            tasks=tuple([task for task in swarm.tasks if task.service_id in ids]),
+            part_of=swarm,
+        )
+
+
+class _Node(NamedTuple):
+    """The keys of one object.
+
+    Attributes:
+        keys: The first one is the object's own.
+        is_managed: Whether it is a configured secret, or a Docker secret with a bridge's labels.
+        mounts: For a service: ids of the Docker secrets that its specs and tasks refer to.
+    """
+
+    keys: tuple[Key, ...]
+    is_managed: bool = False
+    mounts: tuple[str, ...] = ()
+
+
+class Links:
+    """An index of the links in a swarm, which follows it from one view to the next."""
+
+    def __init__(self) -> None:
+        self._swarm = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
+        self._configured: tuple[DesiredSecret, ...] = ()
+        self._nodes: dict[Key, _Node] = {}
+        self._holders: dict[Key, list[_Node]] = {}
+
+    def follow_swarm(self, swarm: SwarmView) -> set[Key]:
+        """Index a view; return the keys of the objects that differ from the previous one."""
+        before, self._swarm = self._swarm, swarm
+        changed: set[Key] = set()
+        if swarm.secrets != before.secrets:
+            for secret_id in changed_keys(before.secret_by_id, swarm.secret_by_id):
+                secret = swarm.secret_by_id.get(secret_id)
+                changed |= self._put(secret_id, _docker_secret_node(secret) if secret else None)
+
+        service_ids: set[str] = set()
+        if swarm.services != before.services:
+            service_ids.update(changed_keys(before.service_by_id, swarm.service_by_id))
+        if swarm.tasks != before.tasks:
+            service_ids.update(changed_keys(before.tasks_by_service, swarm.tasks_by_service))
+        for service_id in service_ids:
+            service = swarm.service_by_id.get(service_id)
+            tasks = swarm.tasks_by_service.get(service_id, ())
+            node = _service_node(service_id, service, tasks) if service or tasks else None
+            changed |= self._put(service_id, node)
+        return changed
+
+    def follow_configuration(self, secrets: tuple[DesiredSecret, ...]) -> set[Key]:
+        """Index the configured secrets; return the keys of those that have changed."""
+        before, self._configured = self._configured, secrets
+        changed: set[Key] = set()
+        if secrets != before:
+            former = {secret_key(secret.name): secret for secret in before}
+            present = {secret_key(secret.name): secret for secret in secrets}
+            for key in changed_keys(former, present):
+                secret = present.get(key)
+                changed |= self._put(key, _configured_node(secret) if secret else None)
+        return changed
+
+    def group_of(self, keys: Iterable[Key]) -> Group:
+        """Return all objects that are linked to any of the keys."""
+        followed: set[Key] = set()
+        foreign: set[str] = set()
+        pending = list(keys)
+        while pending:
+            key = pending.pop()
+            if key in followed:
+                continue
+            followed.add(key)
+            for node in self._holders.get(key, ()):
+                pending += node.keys
+                for secret_id in node.mounts:
+                    if self._concerns_a_bridge(secret_id):
+                        pending.append(secret_id)
+                    else:
+                        # All services may share a certificate that no bridge has to do with.
+                        foreign.add(secret_id)
+        return Group(frozenset(followed | foreign))
+
+    def everything(self) -> Group:
+        """Return the group of all objects."""
+        return Group(frozenset(self._holders))
+
+    def _concerns_a_bridge(self, secret_id: str) -> bool:
+        """Return whether a managed object names a Docker secret, even one that was removed."""
+        node = self._nodes.get(secret_id)
+        if node and node.is_managed:
+            return True
+        keys = node.keys if node else (secret_id,)
+        return any(holder.is_managed for key in keys for holder in self._holders.get(key, ()))
+
+    def _put(self, own_key: Key, node: _Node | None) -> set[Key]:
+        """Replace an object's node, or remove it; return the keys that lead to both."""
+        changed: set[Key] = {own_key}
+        former = self._nodes.pop(own_key, None)
+        if former:
+            changed.update(former.keys)
+            changed.update(mount for mount in former.mounts if self._concerns_a_bridge(mount))
+            for key in (*former.keys, *former.mounts):
+                holders = self._holders[key]
+                holders.remove(former)
+                if not holders:
+                    del self._holders[key]
+        if node:
+            self._nodes[own_key] = node
+            for key in (*node.keys, *node.mounts):
+                self._holders.setdefault(key, []).append(node)
+        return changed
+
+
+def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _Node:
+    """Return the node of a service, or of the tasks that a removed one has left."""
+    keys: list[Key] = [service_id, *(task.id for task in tasks if task.lost)]
+    mounts = set[str]().union(*(task.secret_ids for task in tasks))
+    if service:
+        keys.append(service_key(service.name))
+        mounts.update(service.secret_ids, service.docker_ids, service.previous or ())
+    return _Node(tuple(keys), mounts=tuple(mounts))
+
+
+def _docker_secret_node(secret: DockerSecret) -> _Node:
+    keys: list[Key] = [secret.id, docker_name_key(secret.name)]
+    if SECRET in secret.labels:
+        keys.append(secret_key(secret.labels[SECRET]))
+    if secret.labels.get(ALIAS_OF):
+        keys.append(secret.labels[ALIAS_OF])
+    if version := SecretVersion.read(secret):
+        keys += _version_keys(version)
+    is_managed = any(label.startswith(PREFIX) for label in secret.labels)
+    return _Node(tuple(dict.fromkeys(keys)), is_managed=is_managed)
+
+
+def _version_keys(version: SecretVersion) -> Iterator[Key]:
+    source = version.identity.source
+    yield source  # secrets of one path declare a value unused together
+    yield from filter(None, version.about)
+    yield from version.former_aliases
+    yield from version.unchanged
+    yield from (part.id for part in version.parts.values())
+    for record in version.records.values():
+        yield from record.before_ids
+        yield from (reference["SecretID"] for reference in record.before)
+    for deploy in version.deploys.values():
+        yield docker_name_key(deploy.named)
+    yield from (("credential", tie) for tie in version.ties)
+    if version.leased and not source.has_lease:
+        yield "role", (source.namespace, source.mount, version.leased.role)
+
+
+def _configured_node(secret: DesiredSecret) -> _Node:
+    keys: list[Key] = [secret_key(secret.name), secret.source]
+    for name in (secret.name, *secret.known_as):
+        # A name may itself end like a version: ``key_v2`` has the versions ``key_v2_v1``, ...
+        keys += (docker_name_key(name), docker_name_key(f"{name}_v1"))
+    keys += (service_key(mapping.service) for mapping in secret.services)
+    return _Node(tuple(dict.fromkeys(keys)), is_managed=True)

@@ -1,0 +1,166 @@
+"""The work of a cycle follows the changes. ``shortcuts`` holds each plan against the full one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import Desired, FileFields, Retain, Rollout
+from bridge.model.content.payload import Concealed
+from bridge.model.reasons import Reason, State
+from bridge.observe.swarm.cache import WHOLE
+from bridge.operate.requests import Operator
+from bridge.sources.kv.source import KvPath
+from tests.model.bench import Bench
+from tests.support.builders import wanted
+
+
+class Crowd(Bench):
+    """Secrets ``s0``, ``s1``, ... with one service each, all at rest on their first version."""
+
+    def __init__(self, size, *, foreign=False, **rollout):
+        super().__init__()
+        self.size = size
+        references = [self._foreign_reference()] if foreign else []
+        self.ids = [
+            self.swarm.deploy(f"web{n}", 1, "pause", secrets=references) for n in range(size)
+        ]
+        secrets = (
+            wanted(f"s{n}", f"web{n}", path=KvPath("", "kv", f"s{n}"), file=FileFields("db"))
+            for n in range(size)
+        )
+        self.desired = Desired(
+            instance="default",
+            secrets=tuple(secrets),
+            rollout=Rollout(max_in_flight=size, bake=2.0),
+            retain=Retain(1, 0.0),
+        )
+        self.rotate(*range(size))
+        self.cycles_come_to_rest()
+        self.clock.now += 700  # no task is recent any more
+        self.desired = replace(self.desired, rollout=Rollout(bake=2.0, **rollout))
+        for _ in range(3):
+            self.cycle()
+
+    def _foreign_reference(self):
+        secret_id = self.swarm.create_secret("ca", Concealed(b"x"), {})
+        file = {"Name": "ca", "UID": "0", "GID": "0", "Mode": 0o444}
+        return {"File": file, "SecretID": secret_id, "SecretName": "ca"}
+
+    def rotate(self, *numbers):
+        for number in numbers:
+            self.vault.write(f"s{number}", f"value at {self.clock()}")
+
+    def run(self, seconds):
+        """Return the most secrets that a cycle has decided for, and the number of full reads."""
+        decided, full_reads = [], 0
+        for _ in range(seconds):
+            self.tick()
+            self.cycle()
+            decided.append(self.process().planner.decided)
+            full_reads += self.process().swarm_watch.is_whole
+        return max(decided), full_reads
+
+    def updates(self):
+        return [write for write in self.swarm.writes if write.startswith("update")]
+
+    def all_are_synced(self):
+        return {condition.state for condition in self.plan.conditions} == {State.SYNCED}
+
+
+def test_a_look_that_shows_nothing_new_decides_nothing():
+    crowd = Crowd(4)
+    plan = crowd.plan
+    assert crowd.run(20) == (0, 0)
+    assert crowd.plan is plan
+
+
+def test_everything_is_decided_anew_with_the_periodic_read():
+    assert Crowd(4).run(int(WHOLE) + 1) == (4, 1)
+
+
+@pytest.mark.parametrize("foreign", [False, True])
+def test_one_rotation_decides_for_one_secret_even_if_all_share_a_foreign_one(foreign):
+    crowd = Crowd(6, foreign=foreign)
+    crowd.rotate(2)
+    decided, _ = crowd.run(20)
+    assert decided == 1
+    assert crowd.all_are_synced()
+    assert [condition.running_version for condition in crowd.plan.conditions] == [1, 1, 2, 1, 1, 1]
+
+
+def test_an_update_needs_no_full_read_and_unused_does():
+    crowd = Crowd(4)
+    before = len(crowd.updates())
+    crowd.rotate(0)
+    assert crowd.run(2)[1] == 0
+    assert len(crowd.updates()) == before + 1
+    assert crowd.run(20)[1] > 0
+
+
+def test_an_update_sees_a_pause_whose_event_was_lost():
+    crowd = Crowd(2)
+    before = len(crowd.updates())
+    crowd.rotate(0)
+    Operator(crowd.swarm, crowd.desired, clock=crowd.clock).pause("s0", "")
+    for _ in range(4):
+        crowd.cycle_without_events()
+    assert len(crowd.updates()) == before
+    assert crowd.plan.conditions[0].reason == Reason.PAUSED
+
+
+def test_services_that_wait_for_their_turn_are_not_decided_again():
+    crowd = Crowd(10)
+    crowd.rotate(*range(10))
+    crowd.run(3)
+    decided, _ = crowd.run(8)
+    assert decided <= 5  # the one in flight, the one before it, and the next ones
+    assert crowd.process().planner.waiting
+    crowd.cycles_come_to_rest()
+    assert crowd.all_are_synced()
+
+
+def test_former_versions_share_a_full_read_while_many_services_wait():
+    crowd = Crowd(10)
+    crowd.rotate(*range(10))
+    crowd.run(2)
+    full_reads = 0
+    for _ in range(16):
+        crowd.process().swarm_watch.full_read_took = 10.0
+        full_reads += crowd.run(1)[1]
+    assert sum(condition.running_version == 2 for condition in crowd.plan.conditions) > 4
+    assert full_reads == 1
+    assert not crowd.plan.finished
+
+    crowd.cycles_come_to_rest()
+    assert all(condition.unused == (1,) for condition in crowd.plan.conditions)
+
+
+def test_a_percentage_in_flight_counts_all_concerned_services():
+    crowd = Crowd(8, part_in_flight=0.5)
+    before = len(crowd.updates())
+    crowd.rotate(*range(8))
+    crowd.run(2)
+    assert len(crowd.updates()) == before + 4
+
+
+def test_a_few_missing_paths_are_compared_with_all_secrets():
+    crowd = Crowd(8)
+    for number in range(3):
+        crowd.vault.delete_metadata(f"s{number}")
+    crowd.run(4)
+    assert {hold.reason for hold in crowd.plan.holds} == {Reason.PATH_MISSING}
+    crowd.vault.delete_metadata("s3")
+    crowd.run(4)
+    assert Reason.MANY_MISSING in {hold.reason for hold in crowd.plan.holds}
+
+
+def test_a_missing_service_is_compared_with_a_name_that_appears_elsewhere():
+    crowd = Crowd(2)
+    typo = wanted("s1", "billing_apo", path=KvPath("", "kv", "s1"), file=FileFields("db"))
+    crowd.desired = replace(crowd.desired, secrets=(crowd.desired.secrets[0], typo))
+    crowd.run(3)
+    crowd.swarm.deploy("billing_api", 1, "pause")
+    crowd.run(1)
+    assert "billing_api" in crowd.plan.holds[0].message
