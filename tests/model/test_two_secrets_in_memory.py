@@ -188,13 +188,14 @@ def test_a_failed_rollback_returns_to_the_version_that_the_service_had(
 
 @pytest.mark.parametrize("action", ["pause", "continue"])
 def test_a_failed_rollback_does_not_return_to_a_version_that_never_worked(action: str) -> None:
-    """The operator steps in while the service is rolled back through versions that it skipped."""
+    """The operator steps in while the service is rolled back, past versions that it skipped."""
     pair = Pair(action)
     for _ in range(3):
         pair.comes("db", POISON)
         pair.cycle()
-    while pair.id_of("db_v3") not in pair.look().services[0].secret_ids:
-        pair.seconds_pass(1)
+    for _ in range(60):
+        if not pair.look().mirrors_of("default", "db")[0].quarantined:
+            pair.seconds_pass(1)
     pair.rolls_back(2)
     assert pair.rests() == (["db_v1", "key_v1"], ["db_v2", "db_v4"])
 
