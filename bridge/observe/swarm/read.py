@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from sys import intern
 from typing import Any, TypeVar
 
@@ -41,6 +42,7 @@ from bridge.model.versions.labels import (
 )
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.cache import MOST_SERVICES, Again, Seen
+from bridge.observe.swarm.parsed import Parsed
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
@@ -76,7 +78,7 @@ def look_at_swarm(
     return replace(observation, rollout=rollout or Rollout()).by_version
 
 
-def see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
+def see_swarm(swarm: Swarm, instance: str, now: float, *, parsed: Parsed | None = None) -> Seen:
     """Read the whole swarm once.
 
     1. Services are listed before and after everything else. If a service's version index changes in
@@ -85,18 +87,22 @@ def see_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
     2. An object that is not understood is reported as ``Unread``, and blocks only the secrets it
        may concern (I8). A task that is not understood makes its service inconsistent.
 
+    Args:
+        parsed: The objects of the previous full read.
+
     Raises:
         SwarmUnreachable: The swarm gives no usable answer, or only part of one.
     """
     try:
-        return _read_swarm(swarm, instance, now)
+        return _read_swarm(swarm, instance, now, parsed or Parsed())
     except NOT_UNDERSTOOD as error:
         kind = type(error).__name__
         raise SwarmUnreachable(f"the engine's answer is not understood ({kind})") from None
 
 
-def _read_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
-    before = swarm.services()
+def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen:
+    parsed.begin_read()
+    services, unread_services = _parse_each("service", swarm.services(), parsed.cached(_service))
     raw_tasks = swarm.tasks()
     raw_nodes = swarm.nodes()
     nodes, unread_nodes = _parse_each("node", raw_nodes, _node)
@@ -109,19 +115,21 @@ def _read_swarm(swarm: Swarm, instance: str, now: float) -> Seen:
     nodes_written = dict(_parse_each("node", raw_nodes, _node_written)[0])
     tasks = _with_reboots(tasks, nodes_written)
     raw_secrets = swarm.secrets()
-    secrets, unread_secrets = _parse_each("secret", raw_secrets, lambda raw: _secret(raw, instance))
+    parse_secret = parsed.cached(partial(_secret, instance=instance))
+    secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
     secret_indexes, _ = _parse_each("secret", raw_secrets, _id_and_index)
     del raw_secrets
     config = swarm.config(state_config_name(instance))
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
-    services, unread_services = _parse_each("service", before, lambda raw: _service(raw, after))
     services = _with_completed(_with_nodes_counted(services, tasks), tasks)
-    inconsistent = {unread.service_id for unread in unread_tasks}
+    consistent = after.copy()
+    for unread in unread_tasks:
+        consistent.pop(unread.service_id, None)
     view = SwarmView(
         as_of=now,
         secrets=tuple(secrets),
-        services=tuple(replace(s, torn=s.torn or s.id in inconsistent) for s in services if s),
+        services=tuple(_with_torn(service, consistent) for service in services if service),
         tasks=tuple(tasks),
         **_state_fields(config),
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
@@ -197,7 +205,8 @@ def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> 
         return None
     tasks = [_task(raw, observation.down, observation.known) for raw in raw_tasks]
     tasks = _with_reboots(tasks, observation.nodes_written)
-    services = _with_nodes_counted([_service(raw, after) for raw in raws], tasks)
+    services = [service and _with_torn(service, after) for service in map(_service, raws)]
+    services = _with_nodes_counted(services, tasks)
     view = _with_services(observation.view, ids, _with_completed(services, tasks), tasks)
     return replace(observation, view=view, indexes={**observation.indexes, **after})
 
@@ -379,7 +388,12 @@ def _references(spec: Json) -> Iterable[Reference]:
             )
 
 
-def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
+def _with_torn(service: Service, after: Mapping[str, int]) -> Service:
+    """Mark a service that has changed since it was listed; ``after`` has the later indexes."""
+    return service if after.get(service.id) == service.index else replace(service, torn=True)
+
+
+def _service(raw: Json) -> Service | None:
     """Read a service; None for one without containers, as a plugin, which takes no secrets."""
     if "ContainerSpec" not in (raw["Spec"].get("TaskTemplate") or {}):
         return None
@@ -409,7 +423,6 @@ def _service(raw: Json, after: Mapping[str, int]) -> Service | None:
         frame=frame_of(spec),
         woken=labels.get(WOKEN, ""),
         written=_seconds(raw.get("UpdatedAt")),
-        torn=after.get(raw["ID"]) != index,
         setup=setup_of(spec),
         stack=labels.get(STACK, ""),
         asks=asks_of(labels),

@@ -10,6 +10,7 @@ from bridge.errors import NotFound, NotGranted, SwarmRefused
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.cache import Again, Seen, SwarmCache
+from bridge.observe.swarm.parsed import Parsed
 from bridge.observe.swarm.read import see_again, see_swarm
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
@@ -40,6 +41,7 @@ class SwarmWatch:
         self._instance = instance
         self._clock = clock
         self._container = this_container()
+        self._parsed = Parsed()
         self.cache = SwarmCache(instance)
         self.is_whole = True
         self.full_read_took = 0.0
@@ -96,7 +98,7 @@ class SwarmWatch:
         """
         now = self._clock.boot()
         self.cache.begin(now)
-        observation = see_swarm(self._swarm, self._instance, self._clock())
+        observation = see_swarm(self._swarm, self._instance, self._clock(), parsed=self._parsed)
         view = replace(observation.view, container=self._container)
         observation = replace(observation, view=view, rollout=self._rollout)
         self.cache.keep(observation, now)

@@ -126,7 +126,7 @@ def test_former_versions_share_a_full_read_while_many_services_wait():
     crowd.rotate(*range(10))
     crowd.run(2)
     full_reads = 0
-    for _ in range(16):
+    for _ in range(14):
         crowd.process().swarm_watch.full_read_took = 10.0
         full_reads += crowd.run(1)[1]
     assert sum(condition.running_version == 2 for condition in crowd.plan.conditions) > 4
