@@ -41,7 +41,9 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
             }
             switch = _Switch(target, aliases, aliases.due, rollouts, context)
             decisions.append(switch.decide(updated))
-        elif hold := _awaits_proof(target, aliases, services, context):
+        elif (hold := _awaits_proof(target, aliases, services, context)) or (
+            not services.users[target.secret.name] and (hold := _set_aside(target, aliases))
+        ):
             decisions.append(Decision(holds=(hold,)))
         decisions.append(Decision(holds=tuple(_never_verified(target, context))))
     return total(decisions)
@@ -84,6 +86,18 @@ def _awaits_proof(
         return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
     message += ": that follows once it is good"
     return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
+
+
+def _set_aside(target: Target, aliases: Aliases) -> Hold | None:
+    """Return the hold of a newest version that is set aside, where no service reports that."""
+    newest = target.mirrors[0] if target.mirrors else None
+    if newest is None or not newest.withdrawn or newest == aliases.held or target.create:
+        return None
+    names = ", ".join(alias for _, alias in target.secret.aliases)
+    message = f"the alias {names} does not have v{newest.identity.version}, which is set aside"
+    reason = Reason.SET_ASIDE if newest.rolled_back else Reason.ALIAS_OUTDATED
+    why = newest.asides[""].why
+    return Hold(secret=target.secret.name, reason=reason, message=f"{message}: {why}")
 
 
 class _Switch:

@@ -140,6 +140,15 @@ def test_exit_0_counts_only_for_a_service_that_is_known_to_be_a_server(is_server
     assert stack.version("db_v2").quarantined == is_server
 
 
+def test_without_services_a_rollback_is_still_reported():
+    stack = Removed()
+    stack.rotate("p2")
+    stack.ask("rollback", None)
+    stack.cycles_come_to_rest()
+    assert stack.alias == "p1"
+    assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.SET_ASIDE)
+
+
 class Migration(Removed):
     """A secret that only a job takes, which has proved the first version."""
 
