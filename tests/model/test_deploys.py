@@ -9,7 +9,7 @@ import pytest
 from bridge.model.stored.marks import By
 from bridge.model.versions.labels import ALIAS_OF
 from tests.model.leased import LEASED
-from tests.model.runs import in_batches, run, run_batch
+from tests.model.runs import in_batches, run, run_batch, step
 from tests.model.stack import LONGEST_ROTATION, Stack
 from tests.model.test_files import Files
 from tests.model.test_leased import RECOVERY, LeasedModel
@@ -93,6 +93,29 @@ class KvStack(Stack):
 
 class Deploys(KvStack, Model):
     """Two KV secrets with one file each."""
+
+    @step(path=["db", "key"], replicas=range(1, 3))
+    def a_bad_value_comes_while_the_stack_is_removed(self, path, replicas):
+        """No service is listed, as ``init`` writes it, so the alias takes the value untried."""
+        names = {name for secret in self.desired.secrets for _, name in secret.aliases}
+        listed, every = self.desired, self.every
+        specs = [self.swarm.service(service_id)["Spec"] for service_id in self.ids.values()]
+        self.every = 0
+        unlisted = tuple(replace(secret, services=()) for secret in listed.secrets)
+        self.desired = replace(listed, secrets=unlisted)
+        for service_id in self.ids.values():
+            self.swarm.remove_service(service_id)
+        self.rotate(path, POISON)
+        self.time_passes(4)
+
+        self.desired, self.every = listed, every
+        has_aliases = names <= self.aliases().keys()
+        if has_aliases:
+            self.a_deploy_begins()
+        for spec in specs:
+            name, action = spec["Name"], spec["UpdateConfig"]["FailureAction"]
+            references = self._references(name) if has_aliases else []
+            self.ids[name] = self.swarm.deploy(name, replicas, action, secrets=references)
 
 
 class FileDeploys(KvStack, Files):
@@ -252,6 +275,17 @@ def test_a_deploy_spreads_no_version_that_fails_on_the_canary():
     (bad,) = model.ledger.writes_to("db")[-1].values
     assert (model.ids["a"], bad) not in model.ledger.had
     assert alias_version(model, "db") == 1
+
+
+@pytest.mark.parametrize("path", ["db", "key"])
+def test_services_and_alias_leave_a_bad_value_that_came_while_the_stack_was_removed(path):
+    model = on_the_alias()
+    model.a_bad_value_comes_while_the_stack_is_removed(path, replicas=2)
+    assert alias_version(model, path) == 2
+    model.seconds_pass(90)
+    assert alias_version(model, path) == 1
+    assert not any(map(model.crashes, model.ids))
+    model.teardown()
 
 
 def test_the_alias_follows_a_rollback():
