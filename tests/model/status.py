@@ -7,8 +7,11 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.report.vault_status.documents import INDEX, INTERVAL, SECRETS, Heartbeat
-from bridge.report.vault_status.projection import project
+from bridge.report.vault_status.projection import Projector, project
 from bridge.report.vault_status.verdict import EXIT_CODES, Goal, Instance, Verdict, judge
+
+_REUSING = Projector()
+"""Sees the cycles one after another, as the writer's does."""
 
 
 class Status:
@@ -16,6 +19,7 @@ class Status:
 
     def __init__(self, desired: Desired, world: World, plan: Plan) -> None:
         projection = project(desired, world, plan)
+        assert _REUSING.project(desired, world, plan) == projection, "a stale document was reused"
         self.documents = projection.documents
         self.rows = {row.secret: row for page in projection.pages.values() for row in page.rows}
         self._heartbeat = Heartbeat(
