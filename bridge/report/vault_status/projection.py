@@ -18,12 +18,14 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.links import Group, changed_keys, secret_key
 from bridge.model.swarm.view import grouped, hand_made_in_use
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import Ending, Source
 from bridge.report.vault_status import advice, obstacles, pages, wording
+from bridge.report.vault_status.changes import Changes
 from bridge.report.vault_status.completion import (
     complete_version,
     former_value,
@@ -43,7 +45,6 @@ from bridge.report.vault_status.documents import (
     TreeEntry,
     Version,
 )
-from bridge.report.vault_status.inputs import Inputs
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
 
@@ -80,7 +81,9 @@ def project(
     Args:
         requests: The setting ``vault.requests``, with which ``to_do`` names requests.
     """
-    return Projector().project(configured, world, plan, requests=requests)
+    desired = resolve(configured, world).desired
+    entries = _entries(desired, world, plan, plan.conditions, requests)
+    return _assemble(desired, plan, entries, _requests_document(world, requests), annotates=True)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -99,7 +102,7 @@ class _Entry:
 
 
 class Projector:
-    """Projects one cycle after another, and keeps the documents whose inputs have not changed.
+    """Projects one cycle after another, and makes only those documents that a change can touch.
 
     Args:
         annotates: Whether annotations are wanted.
@@ -107,10 +110,9 @@ class Projector:
 
     def __init__(self, *, annotates: bool = True) -> None:
         self._annotates = annotates
-        self._latest = Projection({}, {})
-        self._latest_inputs: object = None
-        self._shared_inputs: object = None
-        self._entries: dict[str, tuple[object, _Entry]] = {}
+        self._changes = Changes()
+        self._entries: dict[str, _Entry] = {}
+        self._latest: _Projected | None = None
 
     def project(
         self,
@@ -120,80 +122,141 @@ class Projector:
         *,
         requests: RequestSettings | None = None,
     ) -> Projection:
-        """Return the same as ``project``; an unchanged result or document is the same object."""
-        inputs = Inputs(world, plan)
-        everything = configured, requests, inputs.of_everything()
-        if everything != self._latest_inputs:
-            self._update_entries(configured, world, plan, requests, inputs)
-            self._latest = self._assemble(configured, world, plan, requests)
-        self._latest_inputs = everything
-        return self._latest
+        """Return the same as ``project``; an untouched result or document is the same object."""
+        latest, self._latest = self._latest, None  # after an error, nothing is reused
+        if latest is None or latest.requests != requests:
+            latest, self._changes = None, Changes()
+        resolved_from = configured, world.swarm, world.vault.paths
+        if latest and latest.resolved_from == resolved_from:
+            desired = latest.desired
+        else:
+            desired = resolve(configured, world).desired
 
-    def _update_entries(
+        causes, holds = _causes(plan), _holds_of_rotations(plan)
+        names: list[str] = []
+        if latest:
+            names = changed_keys(latest.causes, causes) + changed_keys(latest.holds, holds)
+        group = self._changes.follow(desired, world, plan, set(map(secret_key, names)))
+        if group is None:
+            self._entries = _entries(desired, world, plan, plan.conditions, requests)
+        elif group.keys:
+            self._update(group, desired, world, plan, requests)
+
+        of_requests = _requests_document(world, requests)
+        is_untouched = group is not None and not group.keys
+        assembled_from = plan.conditions, of_requests
+        if latest and is_untouched and latest.assembled_from == assembled_from:
+            projection = latest.projection
+        else:
+            annotates = self._annotates
+            projection = _assemble(desired, plan, self._entries, of_requests, annotates=annotates)
+        self._latest = _Projected(
+            projection=projection,
+            assembled_from=assembled_from,
+            desired=desired,
+            resolved_from=resolved_from,
+            requests=requests,
+            causes=causes,
+            holds=holds,
+        )
+        return projection
+
+    def _update(
         self,
-        configured: Desired,
+        group: Group,
+        desired: Desired,
         world: World,
         plan: Plan,
         requests: RequestSettings | None,
-        inputs: Inputs,
     ) -> None:
-        swarm, instance = world.swarm, configured.instance
-        inbox = advice.Requests(requests, instance, swarm.pauses) if requests else None
-        secrets = {secret.name: secret for secret in resolve(configured, world).desired.secrets}
-        causes, holds = _causes(plan), _holds_of_rotations(plan)
-        hand_made = hand_made_in_use(secrets.values(), swarm)
-        shared = instance, requests, inputs.of_each_secret()
-        earlier = self._entries if shared == self._shared_inputs else {}
-        entries: dict[str, tuple[object, _Entry]] = {}
-        for condition in plan.conditions:
-            name = condition.name
-            desired, versions = secrets.get(name), swarm.mirrors_of(instance, name)
-            if desired is None and not versions:
-                continue
-            cause, own_holds = causes.get(name), holds.get(name, ())
-            by_hand = hand_made.get(name, ())
-            own = cause, own_holds, inputs.of_secret(condition, desired, versions, by_hand)
-            earlier_inputs, entry = earlier.get(name, (None, None))
-            if entry is None or own != earlier_inputs:
-                secret = _Secret(
-                    condition, desired, versions, world, cause, holds=own_holds, requests=inbox
-                )
-                entry = secret.entry(plan, by_hand)
-            entries[name] = own, entry
-        self._entries, self._shared_inputs = entries, shared
+        names = group.secrets
+        for name in names:
+            self._entries.pop(name, None)
+        part = replace(desired, secrets=tuple(s for s in desired.secrets if s.name in names))
+        conditions = [condition for condition in plan.conditions if condition.name in names]
+        world = replace(world, swarm=group.view_of(world.swarm))
+        self._entries.update(_entries(part, world, plan, conditions, requests))
 
-    def _assemble(
-        self, configured: Desired, world: World, plan: Plan, requests: RequestSettings | None
-    ) -> Projection:
-        documents: dict[str, SecretStatus | None] = {}
-        paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
-        summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
-        unresolved: dict[str, str] = {}
-        rows: list[pages.MeasuredRow] = []
-        for condition in plan.conditions:
-            name = condition.name
-            if name not in self._entries:
-                unresolved[name] = condition.reason
-                rows.append(pages.measure(pages.unresolved_row(condition)))
-                continue
-            _, entry = self._entries[name]
-            documents[SECRETS + name] = entry.status
-            if entry.row:
-                rows.append(entry.row)
-            for path in entry.paths:
-                paths[path] += (name,)
-            if self._annotates and entry.status and entry.annotated:
-                summaries[entry.annotated][name] = entry.status
-        trees = tuple(
-            TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
-            for tree in configured.trees
-        )
-        of_requests = _requests_document(world, requests)
-        return Projection(
-            {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
-            {source: _annotation(by_name) for source, by_name in summaries.items()},
-            pages.paginate_measured(rows) if all(documents.values()) else {},
-        )
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class _Projected:
+    """The latest projection, with the inputs that ``Changes`` does not follow."""
+
+    projection: Projection
+    assembled_from: object
+    desired: Desired
+    resolved_from: object
+    requests: RequestSettings | None
+    causes: Mapping[str, Reason]
+    holds: Mapping[str, tuple[Hold, ...]]
+
+
+def _entries(
+    desired: Desired,
+    world: World,
+    plan: Plan,
+    conditions: Sequence[Condition],
+    requests: RequestSettings | None,
+) -> dict[str, _Entry]:
+    """Return the entries of those conditions that are about a secret, by name."""
+    inbox = advice.Requests(requests, desired.instance, world.swarm.pauses) if requests else None
+    secrets = {secret.name: secret for secret in desired.secrets}
+    causes, holds = _causes(plan), _holds_of_rotations(plan)
+    hand_made = hand_made_in_use(desired.secrets, world.swarm)
+    entries = {}
+    for condition in conditions:
+        name = condition.name
+        versions = world.swarm.mirrors_of(desired.instance, name)
+        if name in secrets or versions:
+            secret = _Secret(
+                condition,
+                secrets.get(name),
+                versions,
+                world,
+                causes.get(name),
+                holds=holds.get(name, ()),
+                requests=inbox,
+            )
+            entries[name] = secret.entry(plan, hand_made.get(name, ()))
+    return entries
+
+
+def _assemble(
+    desired: Desired,
+    plan: Plan,
+    entries: Mapping[str, _Entry],
+    of_requests: Mapping[str, RequestsStatus],
+    *,
+    annotates: bool,
+) -> Projection:
+    documents: dict[str, SecretStatus | None] = {}
+    paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
+    summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
+    unresolved: dict[str, str] = {}
+    rows: list[pages.MeasuredRow] = []
+    for condition in plan.conditions:
+        name = condition.name
+        entry = entries.get(name)
+        if entry is None:
+            unresolved[name] = condition.reason
+            rows.append(pages.measure(pages.unresolved_row(condition)))
+            continue
+        documents[SECRETS + name] = entry.status
+        if entry.row:
+            rows.append(entry.row)
+        for path in entry.paths:
+            paths[path] += (name,)
+        if annotates and entry.status and entry.annotated:
+            summaries[entry.annotated][name] = entry.status
+    trees = tuple(
+        TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
+        for tree in desired.trees
+    )
+    return Projection(
+        {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
+        {source: _annotation(by_name) for source, by_name in summaries.items()},
+        pages.paginate_measured(rows) if all(documents.values()) else {},
+    )
 
 
 def _requests_document(world: World, requests: RequestSettings | None) -> dict[str, RequestsStatus]:
@@ -234,7 +297,7 @@ def _is_good_news(status: SecretStatus) -> bool:
 class _Secret:
     """One secret in one cycle; ``desired`` is None if it has left the configuration.
 
-    ``Inputs`` lists all that is read here, and in the modules that this calls.
+    ``world`` may hold only its group, and ``Changes`` must follow whatever is read from it.
     """
 
     condition: Condition

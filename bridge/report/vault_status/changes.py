@@ -1,0 +1,85 @@
+"""Finds the secrets whose status a cycle may have changed, by the same links as decisions use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.decide.context import Context
+from bridge.decide.reuse.inputs import changed_inputs, changes_everything
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.swarm.links import Group, Key, Links, changed_keys, secret_key, service_key
+from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.task_history import FAILURES, RECOVERED, outcome_of
+from bridge.model.vault.view import VaultView
+from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.source import Source
+
+_NO_MEMORY = Memory()
+
+
+class Changes:
+    """Follows cycles, of which any number may be skipped."""
+
+    def __init__(self) -> None:
+        self._links = Links()
+        self._latest: tuple[Context, Plan] | None = None
+        self._deletion_times: dict[Source, list[float]] = {}
+
+    def follow(self, resolved: Desired, world: World, plan: Plan, also: set[Key]) -> Group | None:
+        """Return the objects that are linked to a change since the last call; None for all.
+
+        Args:
+            also: Further keys that count as changed.
+        """
+        # The status uses neither the memory nor the clock: only the views' own times.
+        after = Context(resolved, world, _NO_MEMORY, 0.0)
+        latest, self._latest = self._latest, (after, plan)
+        keys = self._links.follow_configuration(resolved.secrets)
+        keys |= self._links.follow_swarm(world.swarm)
+        self._note_deletion_times(latest[0].vault if latest else None, world.vault)
+        if latest is None or changes_everything(latest[0], after):
+            return None
+        before, former_plan = latest
+        keys.update(also, changed_inputs(before, after), _changed_in_plan(former_plan, plan))
+        keys.update(self._deleted_between(before.vault.as_of, world.vault.as_of))
+        if world.swarm.as_of != before.swarm.as_of:
+            keys.update(_judged_by_age(world, plan, min(before.swarm.as_of, world.swarm.as_of)))
+        return self._links.group_of(keys)
+
+    def _note_deletion_times(self, before: VaultView | None, after: VaultView) -> None:
+        former = before.paths if before else {}
+        if former == after.paths:
+            return
+        for source in changed_keys(former, after.paths):
+            document = after.at(source)
+            versions = document.versions.values() if isinstance(document, KvDocument) else ()
+            times = [v.deletion_time for v in versions if v.deletion_time is not None]
+            self._deletion_times.pop(source, None)
+            if times:
+                self._deletion_times[source] = times
+
+    def _deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
+        """Yield the paths of which ``delete_version_after`` has hidden a version."""
+        for source, times in self._deletion_times.items():
+            if any((at <= earlier) != (at <= later) for at in times):
+                yield source
+
+
+def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
+    if before.conditions != after.conditions:
+        by_name = ({c.name: c for c in plan.conditions} for plan in (before, after))
+        yield from map(secret_key, changed_keys(*by_name))
+    yield from map(service_key, changed_keys(before.rollouts, after.rollouts))
+    yield from before.unconfirmed ^ after.unconfirmed
+
+
+def _judged_by_age(world: World, plan: Plan, since: float) -> Iterator[Key]:
+    """Yield the services and secrets for which it matters how much time has passed since then."""
+    for task in world.swarm.tasks:
+        has_failed_lately = task.seen > since - LATELY and outcome_of(task) in FAILURES
+        if has_failed_lately or task.created > since - RECOVERED:
+            yield task.service_id
+    yield from (secret_key(condition.name) for condition in plan.conditions if condition.lost)
