@@ -41,9 +41,7 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
             }
             switch = _Switch(target, aliases, aliases.due, rollouts, context)
             decisions.append(switch.decide(updated))
-        elif (hold := _awaits_proof(target, aliases, services, context)) or (
-            not services.users[target.secret.name] and (hold := _set_aside(target, aliases))
-        ):
+        elif hold := _why_behind(target, aliases, services, context):
             decisions.append(Decision(holds=(hold,)))
         decisions.append(Decision(holds=tuple(_never_verified(target, context))))
     return total(decisions)
@@ -63,6 +61,15 @@ def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
                 f" {newest.docker_name}: stop them for one rollout"
             )
             yield Hold(secret=target.secret.name, reason=Reason.ALIAS_OUTDATED, message=message)
+
+
+def _why_behind(
+    target: Target, aliases: Aliases, services: Services, context: Context
+) -> Hold | None:
+    """Return the hold of an alias that lacks the newest version, although no switch is due."""
+    if hold := _awaits_proof(target, aliases, services, context):
+        return hold
+    return None if services.users[target.secret.name] else _set_aside(target, aliases)
 
 
 def _awaits_proof(
