@@ -225,9 +225,12 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
     if measure:
-        usual = _measured_run(history, recorded, up_for)
+        runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
+        usual = _measured_run(service, runs, recorded, up_for)
+    elif recorded:
+        usual = recorded
     else:
-        usual = recorded or _run_before_doubt(history, context.swarm, up_for)
+        usual = _measured_run(service, _runs_before_doubt(history, context.swarm), 0.0, up_for)
     if usual:
         return usual
 
@@ -239,10 +242,8 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     return 0.0
 
 
-def _measured_run(history: TaskHistory, recorded: float, up_for: float) -> float:
-    """Return the shortest run on the present spec, or else the recorded one; 0 for a server."""
-    service = history.service
-    runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
+def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:
+    """Return the shortest of some runs, or else the recorded one; 0 for a server."""
     usual = _shortest(runs) if runs else recorded
     if recorded and (len(runs) < _ENOUGH_RUNS or _is_timer(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
@@ -254,20 +255,18 @@ def _measured_run(history: TaskHistory, recorded: float, up_for: float) -> float
     return 0.0 if _stays_up(service, runs, recorded, up_for) else usual
 
 
-def _run_before_doubt(history: TaskHistory, swarm: SwarmView, up_for: float) -> float:
-    """Return the shortest run that is not explained by a failing version; 0 without one."""
+def _runs_before_doubt(history: TaskHistory, swarm: SwarmView) -> list[Run]:
+    """Return the runs that no failing version explains."""
     service = history.service
     if service.serves:
-        return 0.0  # the engine may have stopped its tasks for being unhealthy
+        return []  # the engine may have stopped its tasks for being unhealthy
     sound = []
     for runs in history.runs_by_slot():
         for run in runs:
             exited_at_once = run.seconds < SHORTEST_RUN and not _is_timer(service)
             if not (exited_at_once or _had_doubtful_version(run.task, swarm)):
                 sound.append(run)
-    if not sound or _stays_up(service, sound, 0.0, up_for):
-        return 0.0
-    return _shortest(sound)
+    return sound
 
 
 def _had_doubtful_version(task: Task, swarm: SwarmView) -> bool:
