@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, due_of
-from bridge.decide.credentials.losses import repeated_losses
+from bridge.decide.credentials.losses import losses_forgotten_at, repeated_losses
 from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.replacing import with_company, with_mint, with_shared_retries
 from bridge.decide.credentials.split import split_credentials
@@ -155,6 +155,7 @@ def look_after_leases(
         if target and target.secret.leased:
             due = due_of(target, _in_force(target, leased, context.swarm), context)
         of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
+        of_leases += Decision(wake=losses_forgotten_at(of_secret, context))
         decisions.append(of_leases.about(name))
         if notice := repeated_losses(of_secret, context):
             decisions.append(Decision(notices=(notice,)))

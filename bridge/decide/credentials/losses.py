@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.issue import is_new_revocation, recently_vanished
+from bridge.decide.credentials.issue import VANISHED_WITHIN, is_new_revocation, recently_vanished
 from bridge.decide.credentials.stage import Generation, why_vanished
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.conditions import Hold
@@ -52,6 +52,16 @@ def repeated_losses(generations: Sequence[Generation], context: Context) -> Hold
     if losses <= MOST_VANISHED:
         return None
     return Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=_describe(losses))
+
+
+def losses_forgotten_at(generations: Sequence[Generation], context: Context) -> tuple[float, ...]:
+    """Return the times at which losses stop counting, if there are enough to have an effect."""
+    newest = generations[0].mirror
+    losses = recently_vanished(newest, context)
+    if len(losses) < MOST_VANISHED:
+        return ()
+    times = (context.memory.since(newest.id, moment(at), context.now) for at in losses)
+    return tuple(lost_at + VANISHED_WITHIN for lost_at in times)
 
 
 def _describe(losses: int) -> str:
