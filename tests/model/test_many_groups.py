@@ -17,6 +17,7 @@ from bridge.model.stored.requests import pause_of
 from bridge.model.versions.labels import UNUSED
 from bridge.observe.swarm.cache import WHOLE
 from bridge.operate.requests import Operator, WishRefused
+from bridge.report.vault_status.projection import Projector, project
 from bridge.sources.kv.source import KvPath
 from tests.model.promises import ids
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
@@ -61,6 +62,7 @@ class ManyGroups(Stack):
     )
     def begin(self, in_flight=1, share=0.0, max_services=None, waves=(), keep=2, read_takes=0.0):
         self.hears, self.read_takes, self.values = True, read_takes, 0
+        self.projector = Projector()
         self.ids = {name: self.swarm.deploy(name, 1, "rollback") for name in SERVICES}
         secrets = (
             wanted(name, *services, path=KvPath("", "kv", path), file=FileFields(name))
@@ -91,6 +93,13 @@ class ManyGroups(Stack):
         return self.plan
 
     # --- invariants ------------------------------------------------------------------------------
+
+    def a_cycle_has_ended(self):
+        """The status in Vault is the same as if no document were reused."""
+        super().a_cycle_has_ended()
+        if self.former and self.plan:
+            cycle = self.desired, self.former, self.plan
+            assert self.projector.project(*cycle) == project(*cycle)
 
     def is_limited(self, service_id, before):
         return not self.desired.rollout.part_in_flight and super().is_limited(service_id, before)
