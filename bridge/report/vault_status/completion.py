@@ -55,7 +55,10 @@ def _is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView)
     rollback = request is not None and request.do == Do.ROLLBACK and not request.refused
     if may_crash_on(version, swarm, swarm.as_of):
         return True  # the rollout of another secret hides that from the service's condition
-    return rollback or swarm.blind or version.quarantined or condition.reason in _MAY_BE_INVALID
+    # A synced secret only warns of earlier losses, which are replaced.
+    only_warns = (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
+    may_be_invalid = condition.reason in _MAY_BE_INVALID and not only_warns
+    return rollback or swarm.blind or version.quarantined or may_be_invalid
 
 
 def _runs_version(
