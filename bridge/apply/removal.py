@@ -13,7 +13,8 @@ A single read for all of them would go stale. These changes may happen between a
 
 Only 3 can do harm. It could also happen with a read for each removal, since a read consists of
 several requests and takes as long as a batch. So a read is valid for ``FRESH`` seconds or ``BATCH``
-removals, whichever comes first.
+removals, whichever comes first. The loop may supply one that has served other writes for up to a
+second before (``SwarmWatch.share_full_read``).
 """
 
 from __future__ import annotations

@@ -122,6 +122,7 @@ class Reconciler:
             fence=wiring.lead.fence,
             whole=wiring.cancellation.whole,
             tell=self._record_outcome,
+            clock=clock.boot,
             writes=self._writes,
             rechecks=wiring.rechecks,
         )
@@ -266,7 +267,7 @@ class Reconciler:
     def _act(self, cycle: Cycle, *, vault: bool) -> Step:
         """Finish a cycle in which this bridge leads."""
         # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
-        if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.plan)):
+        if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.due)):
             cycle = self._planning.after_full_read(cycle, self._memory)
 
         # Events can be lost and polls can be old, so read again what each write rests on.

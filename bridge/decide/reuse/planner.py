@@ -7,9 +7,10 @@ The plan equals that of ``decide`` for the whole world, but for the order of its
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
+from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import Decided, decide_in_steps
@@ -18,12 +19,19 @@ from bridge.decide.resolve import Asked
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
 from bridge.decide.reuse.results import SecretResult, concerns_whole_swarm, results_of
 from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, concerns
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.links import Group, Key, Links, secret_key, service_key
+
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+_SAMPLE = 3
+"""By which factor a group is enlarged, to see that few of all secrets are missing."""
 
 _Place = tuple[tuple[int, ...], float, str]
 """A waiting service's rank, its position in the configuration, and its name."""
@@ -155,8 +163,13 @@ class Planner:
             self.decided = 0
             return
         group = self._with_next_in_turn(self._links.group_of(keys), inputs)
-        part, world = _part_of(resolved, inputs.world, group)
-        decided = decide_in_steps(part, world, inputs.memory, inputs.now)
+        decided = _decide_part(resolved, inputs, group)
+        if decided.credentials.frozen:
+            # Half of these secrets are missing in Vault. If fewer than half of a larger group are,
+            # that is true of all secrets too.
+            sample = resolved.desired.secrets[: _SAMPLE * len(decided.versions.targets)]
+            group = self._links.group_of((*group.keys, *(secret_key(s.name) for s in sample)))
+            decided = _decide_part(resolved, inputs, group)
         if concerns_whole_swarm(decided):
             self._decide_all(resolved, inputs)
             return
@@ -170,7 +183,7 @@ class Planner:
         self._keep(decided, results_of(decided))
         if self._unremembered is not None:
             self._unremembered |= group.keys
-        self.decided = len(part.desired.secrets)
+        self.decided = len(decided.versions.targets)
         self._plan = self._joined(decided.plan, reused, inputs)
 
     def _keep(self, decided: Decided, results: dict[str, SecretResult]) -> None:
@@ -188,22 +201,50 @@ class Planner:
         """Return the plan of a group, completed with the results of all other secrets."""
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
-        ordered = (*configured, *results.values())
-        moving = plan.moving or any(result.is_rolling for result in reused)
-        wake_at = min((result.wake_at for result in reused), default=inf)
-        wake_at = min(wake_at, plan.wake_at or inf)
+        reports = _reports_of((*configured, *results.values()))
         return replace(
-            plan,
-            chains=(*plan.chains, *[chain for result in reused for chain in result.postponed]),
-            holds=tuple([hold for result in ordered for hold in result.holds]),
-            conditions=tuple([result.condition for result in ordered if result.condition]),
-            notices=tuple([notice for result in ordered for notice in result.notices]),
-            wake_at=None if wake_at == inf else wake_at,
-            rolling=plan.rolling or moving,
-            moving=moving,
+            _with_reused(plan, reused),
+            holds=reports.holds,
+            conditions=reports.conditions,
+            notices=reports.notices,
             rollouts=dict(self._rollouts),
-            unconfirmed=plan.unconfirmed.union(*[r.unconfirmed for r in reused if r.unconfirmed]),
         )
+
+
+def _reports_of(results: Iterable[SecretResult]) -> Plan:
+    holds: list[Hold] = []
+    notices: list[Hold] = []
+    conditions: list[Condition] = []
+    for result in results:
+        holds += result.holds
+        notices += result.notices
+        if result.condition:
+            conditions.append(result.condition)
+    return Plan(chains=(), holds=tuple(holds), conditions=tuple(conditions), notices=tuple(notices))
+
+
+def _with_reused(plan: Plan, reused: Iterable[SecretResult]) -> Plan:
+    """Return a plan with the postponed chains, the deadlines and the states of further secrets."""
+    chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
+    moving, wake_at = plan.moving, plan.wake_at or inf
+    for result in reused:
+        chains += result.postponed
+        unconfirmed |= result.unconfirmed
+        moving = moving or result.is_rolling
+        wake_at = min(wake_at, result.wake_at)
+    return replace(
+        plan,
+        chains=tuple(chains),
+        unconfirmed=frozenset(unconfirmed),
+        wake_at=None if wake_at == inf else wake_at,
+        rolling=plan.rolling or moving,
+        moving=moving,
+    )
+
+
+def _decide_part(resolved: Asked, inputs: Context, group: Group) -> Decided:
+    part, world = _part_of(resolved, inputs.world, group)
+    return decide_in_steps(part, world, inputs.memory, inputs.now)
 
 
 def _part_of(resolved: Asked, world: World, group: Group) -> tuple[Asked, World]:
@@ -227,14 +268,27 @@ def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
 
 def _with_others(part: Memory, before: Memory, group: Group) -> Memory:
     """Return a group's new memory, completed with what is remembered of all other objects."""
-    ids, names = group.ids, group.secrets
+    ids = group.ids
+
+    def pairs_of_group(keys: Iterable[tuple[str, _K]]) -> list[tuple[str, _K]]:
+        return [key for key in keys if key[0] in ids]
+
     return replace(
         part,
-        seen={k: v for k, v in before.seen.items() if k not in names} | dict(part.seen),
-        watches={k: v for k, v in before.watches.items() if k not in ids} | dict(part.watches),
-        lease_ends={k: v for k, v in before.lease_ends.items() if k not in ids}
-        | dict(part.lease_ends),
-        dates={k: v for k, v in before.dates.items() if k[0] not in ids} | dict(part.dates),
-        met={k: v for k, v in before.met.items() if k[0] not in ids} | dict(part.met),
-        trials={k: v for k, v in before.trials.items() if k[0] not in ids} | dict(part.trials),
+        seen=_replaced(before.seen, group.secrets, part.seen),
+        watches=_replaced(before.watches, ids, part.watches),
+        lease_ends=_replaced(before.lease_ends, ids, part.lease_ends),
+        dates=_replaced(before.dates, pairs_of_group(before.dates), part.dates),
+        met=_replaced(before.met, pairs_of_group(before.met), part.met),
+        trials=_replaced(before.trials, pairs_of_group(before.trials), part.trials),
     )
+
+
+def _replaced(whole: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]) -> dict[_K, _V]:
+    """Return a copy of a mapping with the entries of ``part`` in place of the ``former`` keys."""
+    result = dict(whole)
+    for key in former:
+        if key not in part:
+            result.pop(key, None)
+    result.update(part)
+    return result

@@ -16,7 +16,7 @@ from bridge.decide.versions.overdue import age_of
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, concerns
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.cycle.plan import may_be_postponed
+from bridge.model.cycle.plan import Plan, may_be_postponed
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
@@ -141,24 +141,29 @@ def _young_task_deadlines(decided: Decided) -> Iterator[tuple[str, float]]:
 
 def _unsteady_secrets(decided: Decided) -> Iterator[str]:
     """Yield the names of the secrets whose result may change with time alone, or with others."""
-    context, plan = decided.context, decided.plan
+    context = decided.context
+    yield from _busy_secrets(decided.plan)
     if context.swarm.torn:
         # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
-        yield from (condition.name for condition in plan.conditions)
+        yield from (condition.name for condition in decided.plan.conditions)
+    for target in decided.versions.targets:
+        users = decided.services.users[target.secret.name]
+        if _is_unsteady_in_vault(target) or not all(_is_steady(user, context) for user in users):
+            yield target.secret.name
+    for name, versions in context.unmapped.items():
+        if any(version.leased for version in versions):
+            yield name
+    yield from (hold.secret for hold in context.unmet)
+
+
+def _busy_secrets(plan: Plan) -> Iterator[str]:
+    """Yield the names of the secrets with an action that is due, or a hold that soon ends."""
     for chain in plan.chains:
         if not may_be_postponed(chain):
             yield from (name for action in chain for name in concerns(action)[0])
     for hold in plan.holds:
         if not hold.secret or (hold.waits and hold.reason not in _WAITS_FOR_OTHERS):
             yield hold.secret
-    for target in decided.versions.targets:
-        if _is_unsteady_in_vault(target):
-            yield target.secret.name
-    for name, users in decided.services.users.items():
-        if not all(_is_steady(rollout, context) for rollout in users):
-            yield name
-    yield from context.unmapped
-    yield from (hold.secret for hold in context.unmet)
 
 
 def _is_unsteady_in_vault(target: Target) -> bool:

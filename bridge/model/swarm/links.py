@@ -49,12 +49,13 @@ def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
     """Return the keys that were added or removed, or have another value."""
     if before is after:
         return []
-    # Most values are the very same objects, which is quicker to see than that they are equal.
+    if list(before) == list(after):
+        pairs = zip(after.items(), before.values(), strict=True)
+        # Most values are the very same objects, which is quicker to see than that they are equal.
+        return [key for (key, value), former in pairs if value is not former and value != former]
     replaced = [key for key, value in after.items() if before.get(key) is not value]
     changed = [key for key in replaced if before.get(key) != after[key]]
-    if changed or len(before) != len(after):
-        changed += before.keys() - after.keys()
-    return changed
+    return [*changed, *(before.keys() - after.keys())]
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +119,7 @@ class Links:
 
     def follow_swarm(self, swarm: SwarmView) -> set[Key]:
         """Index a view; return the keys of the objects that differ from the previous one."""
-        before, self._swarm = self._swarm, swarm
+        before = self._swarm
         changed: set[Key] = set()
         if swarm.secrets != before.secrets:
             for secret_id in changed_keys(before.secret_by_id, swarm.secret_by_id):
@@ -135,6 +136,7 @@ class Links:
             tasks = swarm.tasks_by_service.get(service_id, ())
             node = _service_node(service_id, service, tasks) if service or tasks else None
             changed |= self._put(service_id, node)
+        self._swarm = swarm
         return changed
 
     def follow_configuration(self, secrets: tuple[DesiredSecret, ...]) -> set[Key]:

@@ -143,10 +143,18 @@ class SwarmView:
         alive = self.service_by_id.keys() | self.unclear
         return tuple(version.without_gone(alive) for version in versions)
 
-    def with_parsed_versions(self, versions: tuple[SecretVersion, ...]) -> SwarmView:
-        """Return a copy that has these as its ``mirrors``, for a caller that has parsed them."""
-        view = replace(self)
-        vars(view)["mirrors"] = versions
+    def with_secrets(
+        self, by_id: Mapping[str, DockerSecret], versions: tuple[SecretVersion, ...] | None = None
+    ) -> SwarmView:
+        """Return the view with other Docker secrets, whose index the caller has built already.
+
+        Args:
+            versions: The new view's ``mirrors``, if the caller has parsed them too.
+        """
+        view = replace(self, secrets=tuple(by_id.values()))
+        vars(view)["secret_by_id"] = by_id
+        if versions is not None:
+            vars(view)["mirrors"] = versions
         return view
 
     def gone_services(self, version: SecretVersion) -> frozenset[str]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from bridge.model.configuration.desired import Rollout
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.by_version import by_version
-from bridge.model.swarm.links import Links
+from bridge.model.swarm.links import Key, Links
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.view import SwarmView
@@ -25,16 +25,17 @@ class DerivedView:
     def __init__(self) -> None:
         self.view = self._read = _NOTHING
         self._links = Links()
+        self._changed: set[Key] = set()
         self._services: dict[str, Service] = {}
         self._tasks: dict[str, Task] = {}
         self._versions: dict[str, SecretVersion] = {}
 
     def follow(self, read: SwarmView, rollout: Rollout) -> tuple[set[str], SwarmView]:
         """Update ``view``; return the ids of the objects that were derived anew, and their view."""
-        before, self._read = self._read, read
+        before, changed = self._read, self._changed
         if read is before:
             return set(), _NOTHING
-        changed = self._links.follow_swarm(read)
+        changed.update(self._links.follow_swarm(read))
         changed.update(read.unclear ^ before.unclear)
         if read.unread or before.unread:
             changed.update(self._links.everything().keys)  # it may refer to any of them
@@ -62,5 +63,6 @@ class DerivedView:
         )
         if view != self.view:
             versions = filter(None, map(self._versions.get, read.secret_by_id))
-            self.view = view.with_parsed_versions(tuple(versions))
+            self.view = view.with_secrets(read.secret_by_id, tuple(versions))
+        self._read, self._changed = read, set()  # only now, so that an error loses no change
         return ids, part

@@ -219,12 +219,15 @@ def _refresh_secrets(
     after = dict(map(_id_and_index, raws))
     if _has_older_index(after, observation.indexes):
         return None
-    others = {key: index for key, index in observation.indexes.items() if key not in ids}
-    fresh = (_secret(raw, instance) for raw in raws)
-    secrets = {secret.id: secret for secret in (*observation.view.secrets, *fresh)}
-    kept = (secret for secret in secrets.values() if secret.id not in ids or secret.id in after)
-    view = replace(observation.view, secrets=tuple(kept))
-    return replace(observation, view=view, indexes=others | after)
+    secrets, indexes = dict(observation.view.secret_by_id), dict(observation.indexes)
+    for removed_id in set(ids) - after.keys():
+        secrets.pop(removed_id, None)
+        indexes.pop(removed_id, None)
+    for raw in raws:
+        secret = _secret(raw, instance)
+        secrets[secret.id] = secret
+    view = observation.view.with_secrets(secrets)
+    return replace(observation, view=view, indexes=indexes | after)
 
 
 def _has_older_index(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
@@ -241,7 +244,8 @@ def _with_services(
     view: SwarmView, ids: Collection[str], services: Iterable[Service | None], tasks: Iterable[Task]
 ) -> SwarmView:
     """Return the view with the current services; None is a service that takes no secrets."""
-    by_id = {service.id: service for service in (*view.services, *services) if service}
+    by_id = dict(view.service_by_id)
+    by_id.update((service.id, service) for service in services if service)
     return replace(
         view,
         services=tuple(by_id.values()),

@@ -118,7 +118,7 @@ class Lookups:
         down = Unknown(outage.reason, outage.message) if outage else None
         previous, self._views, failures = self._views, {}, 0
         for version in swarm.mirrors:
-            if not self._is_tracked(version):
+            if version.leased is None or not self._is_tracked(version):
                 continue
             view, now = previous.get(version.id), clock()
             if down:

@@ -47,6 +47,7 @@ class StateLog:
     def __init__(self, log: Any) -> None:
         self._log = log
         self._states: dict[str, tuple[str, str]] = {}
+        self._logged: dict[str, Condition] = {}
         self._held: set[tuple[str, str, str]] = set()
         self._warned: set[tuple[str, str, str]] = set()
         self._rotations: dict[str, str] = {}
@@ -117,8 +118,11 @@ class StateLog:
     ) -> None:
         changed: list[Condition] = []
         for condition in conditions:
+            if self._logged.get(condition.name) is condition:
+                continue  # the cycle has reused it
             if condition.state == State.HELD and _is_held(condition, holds):
                 continue  # keep the logged state: the hold and its lifting get their own lines
+            self._logged[condition.name] = condition
             rolling = condition.state == State.ROLLING
             state = (str(condition.state), "" if rolling else str(condition.reason))
             if condition.reason in _TRANSIENT:

@@ -137,6 +137,24 @@ def test_former_versions_share_a_full_read_while_many_services_wait():
     assert all(condition.unused == (1,) for condition in crowd.plan.conditions)
 
 
+def test_services_roll_while_other_versions_are_still_being_mirrored():
+    crowd = Crowd(8)
+    before = len(crowd.updates())
+    crowd.rotate(*range(8))
+    read_version = crowd.vault.read_version
+
+    def slow_read(*arguments):
+        crowd.clock.now += 1.0
+        return read_version(*arguments)
+
+    crowd.vault.read_version = slow_read
+    crowd.run(2)
+    assert len(crowd.updates()) == before + 1
+    assert len(crowd.swarm.secrets()) < 16
+    crowd.cycles_come_to_rest()
+    assert crowd.all_are_synced()
+
+
 def test_a_percentage_in_flight_counts_all_concerned_services():
     crowd = Crowd(8, part_in_flight=0.5)
     before = len(crowd.updates())
@@ -146,12 +164,13 @@ def test_a_percentage_in_flight_counts_all_concerned_services():
 
 
 def test_a_few_missing_paths_are_compared_with_all_secrets():
-    crowd = Crowd(8)
+    crowd = Crowd(10)
     for number in range(3):
         crowd.vault.delete_metadata(f"s{number}")
-    crowd.run(4)
+    assert crowd.run(4)[0] < 10
     assert {hold.reason for hold in crowd.plan.holds} == {Reason.PATH_MISSING}
     crowd.vault.delete_metadata("s3")
+    crowd.vault.delete_metadata("s4")
     crowd.run(4)
     assert Reason.MANY_MISSING in {hold.reason for hold in crowd.plan.holds}
 

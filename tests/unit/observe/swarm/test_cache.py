@@ -14,7 +14,7 @@ from bridge.model.swarm.service import LATELY
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import MOST_SECRETS, RECENT, WHOLE
+from bridge.observe.swarm.cache import MOST_SECRETS, MOST_SERVICES, RECENT, WHOLE
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.runtime.clock import Clock as TwoClocks
@@ -349,3 +349,54 @@ def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_secon
     scene.clock.now += RECENT
     scene.read()
     assert scene.swarm.asked == expected
+
+
+def test_a_read_before_a_write_shows_changes_whose_events_were_lost(scene: _Scene) -> None:
+    scene.swarm.edit(scene.api, lambda spec: spec.update(Mode={"Replicated": {"Replicas": 3}}))
+    del scene.swarm.asked[:]
+    view = scene.watch.read_again({scene.api, scene.secret})
+    assert scene.swarm.asked == ["nodes", *ONE_SERVICE, "secret", "config"]
+    assert view.service_by_id[scene.api].desired_tasks == 3
+
+
+def test_a_read_before_a_write_is_a_full_one_if_a_node_has_gone_unheard(scene: _Scene) -> None:
+    scene.swarm.node_down("n1")
+    view = scene.watch.read_again({scene.api})
+    assert scene.watch.is_whole
+    assert _same(view, scene.truth())
+
+
+def test_a_spec_with_an_unheard_of_secret_causes_a_full_read(scene: _Scene) -> None:
+    added = scene.mirror(2)
+    _point(scene, scene.api, added)
+    assert added in scene.watch.read_again({scene.api}).mirror_by_id
+
+
+def test_a_full_read_is_shared_for_a_few_times_its_duration(scene: _Scene) -> None:
+    listing = scene.swarm.secrets
+
+    def slow_listing() -> list[Json]:
+        scene.clock.now += 0.2
+        return listing()
+
+    scene.swarm.secrets = slow_listing
+    scene.watch.look_at_all()
+    scene.clock.now += 0.5
+    added = scene.mirror(2)
+    scene.deliver_events()
+    assert added in scene.watch.share_full_read().mirror_by_id
+    assert not scene.watch.is_whole
+
+    scene.clock.now += 0.2
+    scene.watch.share_full_read()
+    assert scene.watch.is_whole
+
+
+def test_a_quarter_of_a_large_swarm_is_read_in_batches(scene: _Scene) -> None:
+    ids = [scene.swarm.deploy(f"idle{n}", 0, "pause") for n in range(5 * MOST_SERVICES)]
+    scene.read()
+    for service_id in ids[: MOST_SERVICES + 1]:
+        scene.swarm.edit(service_id, lambda spec: spec["Labels"].update(edited="yes"))
+    view = scene.read()
+    assert scene.swarm.asked == 2 * ONE_SERVICE
+    assert _same(view, scene.truth())
