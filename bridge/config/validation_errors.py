@@ -74,6 +74,8 @@ def _message(key: Key, error_type: str, detail: Any) -> str:
         return f"unknown key; known here: {', '.join(valid_keys)}"
     if error_type == "literal_error":
         return f"one of {str(context['expected']).replace(chr(39), '')} is needed"
+    if error_type == "dict_type" and key == ("rollout", "services"):
+        return "a mapping of services to settings is needed, as in `shop_migrate: {kind: job}`"
     if error_type == "dict_type" and key[-1:] == ("services",):
         return "a mapping of services to files is needed, as in `shop_api: {}`"
     return (

@@ -44,3 +44,11 @@ def test_a_second_or_unknown_kind_is_an_error_with_its_line(tmp_path, kind, says
     with pytest.raises(ConfigError) as error:
         loaded(tmp_path, kind)
     assert any(says in p.message and p.line == 13 for p in error.value.problems)
+
+
+def test_a_list_below_rollout_gets_an_example_that_fits_there(tmp_path):
+    head = FILE.partition("  services:")[0]
+    (file := tmp_path / "bridge.yaml").write_text(f"{head}  services: [shop_backup]\n")
+    with pytest.raises(ConfigError) as error:
+        load(str(file), {})
+    assert any("kind: job" in problem.message for problem in error.value.problems)
