@@ -110,6 +110,20 @@ def test_an_update_sees_a_pause_whose_event_was_lost():
     assert crowd.plan.conditions[0].reason == Reason.PAUSED
 
 
+def test_a_version_is_not_unused_while_an_unheard_of_service_has_it():
+    crowd = Crowd(2)
+    former = crowd.swarm.service(crowd.ids[0])["Spec"]["TaskTemplate"]["ContainerSpec"]["Secrets"]
+    crowd.rotate(0)
+    crowd.run(2)
+    crowd.swarm.deploy("late", 0, "pause", secrets=former)
+    for _ in range(10):
+        crowd.tick()
+        crowd.cycle_without_events()
+        late = crowd.look().service_by_name["late"]
+        assert not any(crowd.look().mirror_by_id[held].unused for held in late.secret_ids)
+    assert crowd.look().mirrors_of("default", "s0")[0].good
+
+
 def test_services_that_wait_for_their_turn_are_not_decided_again():
     crowd = Crowd(10)
     crowd.rotate(*range(10))
