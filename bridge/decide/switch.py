@@ -17,6 +17,7 @@ from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import Alias, alias_labels
+from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Kind, Service
@@ -98,12 +99,14 @@ def _awaits_proof(
 def _set_aside(target: Target, aliases: Aliases) -> Hold | None:
     """Return the hold of a newest version that is set aside, where no service reports that."""
     newest = target.mirrors[0] if target.mirrors else None
-    if newest is None or not newest.withdrawn or newest == aliases.held or target.create:
+    if newest is None or newest == aliases.held or target.create:
+        return None
+    why = newest.quarantines(*By).get("")
+    if why is None:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
     message = f"the alias {names} does not have v{newest.identity.version}, which is set aside"
     reason = Reason.SET_ASIDE if newest.rolled_back else Reason.ALIAS_OUTDATED
-    why = newest.asides[""].why
     return Hold(secret=target.secret.name, reason=reason, message=f"{message}: {why}")
 
 
