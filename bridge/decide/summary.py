@@ -53,7 +53,7 @@ def summarise(
     changes = changed_contents(versions.targets)
     ages = _ages(versions.targets, context)
     overdue = {name: age.notice for name, age in ages.items() if age.notice}
-    notices = changes | overdue | _refused_requests(decision)
+    notices = changes | _repeated_losses(decision) | overdue | _refused_requests(decision)
     conditions, holds = _conditions(
         decision.holds, versions, services, credentials, context, notices=notices
     )
@@ -80,6 +80,10 @@ def summarise(
         rollouts=services.rollouts,
         unconfirmed=_unconfirmed_ids(versions.targets),
     )
+
+
+def _repeated_losses(decision: Decision) -> dict[str, Hold]:
+    return {n.secret: n for n in decision.notices if n.reason == Reason.LEASE_UNSTABLE}
 
 
 def _refused_requests(decision: Decision) -> dict[str, Hold]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
+from bridge.report.vault_status.completion import complete_version
 from tests.model.test_leased import LeasedModel, at_rest
 
 
@@ -68,3 +69,13 @@ def test_replacement_of_another_credential_of_the_service_ends_the_pause() -> No
     model.somebody_revokes("mq", 0, custody=False)
     model.time_passes(3)
     assert _newest_is_valid(model)
+
+
+def test_replaced_losses_stay_in_the_status_and_keep_no_rotation_from_being_complete() -> None:
+    model = _paused_by_losses()
+    model.seconds_pass(100)
+    (condition,) = (each for each in model.plan.conditions if each.name == "db")
+    assert (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
+    swarm = model.look()
+    versions = swarm.mirrors_of("default", "db")
+    assert complete_version(condition, versions, swarm, model.plan.rollouts) == versions[0]
