@@ -21,7 +21,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret, is_part, part_names
-from bridge.model.stored.marks import FAILURES
+from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.verdicts import Verdict
@@ -137,14 +137,19 @@ class Target:
             former = self.before_rollback(service_id)
 
         failed_on_newer = False
+        newer_is_blamed = False
         fallback = None
         for version in self.mirrors:
             if version == former:
                 return version
             if version.is_quarantined_for(service_id, *FAILURES):
                 failed_on_newer = True
+            if version.is_quarantined_for(service_id, By.FAILURE, By.SUSPECT):
+                newer_is_blamed = True
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
+            if newer_is_blamed and self._is_superseded_unproven(version):
+                continue  # it may be as bad, and a good one is known
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
             if not failed_on_newer or version.is_sound_for(service_id):
@@ -152,6 +157,18 @@ class Target:
             if fallback is None:
                 fallback = version
         return fallback
+
+    def _is_superseded_unproven(self, version: SecretVersion) -> bool:
+        """Return whether no service has baked on a version, while an older good one is usable."""
+        if version.leased:
+            return False  # the older credential expires sooner
+        if version.good or version.baked_anywhere:
+            return False
+        for older in self.mirrors:
+            is_usable = not older.quarantined and not self.why_withheld(older)
+            if older.order < version.order and older.good and is_usable:
+                return True
+        return False
 
     def before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version that a service had baked on before an operator's latest rollback."""

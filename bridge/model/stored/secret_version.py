@@ -217,6 +217,11 @@ class SecretVersion:
         return any(not record.skipped for record in self.records.values())
 
     @property
+    def baked_anywhere(self) -> bool:
+        """Whether any service's tasks have baked on the version."""
+        return any(map(self.has_baked, self.records))
+
+    @property
     def rolling(self) -> bool:
         """Whether a rollout of the version is open."""
         return any(not record.done for record in self.records.values())
