@@ -13,7 +13,7 @@ from bridge.decide.versions.approvals import passes_windows
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
 from bridge.model.configuration.window import opening_of
-from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias
+from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import Alias, alias_labels
@@ -29,7 +29,8 @@ from bridge.model.versions.documents import Unreadable
 def switch_aliases(targets: Sequence[Target], services: Services, context: Context) -> Decision:
     """Return the switches that are due, with a hold for each secret whose aliases are behind."""
     actions = (action for chain in services.decision.chains for action in chain)
-    updated = {action.service_id for action in actions if isinstance(action, RollService)}
+    # Waking an updater replaces the previous spec too, so the switch need not write that label.
+    updated = {a.service_id for a in actions if isinstance(a, RollService | WakeUpdater)}
     decisions = [Decision(notices=tuple(_unmanaged(targets, context)))]
     for target in targets:
         aliases = services.aliases.get(target.secret.name)

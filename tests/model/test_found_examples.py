@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.model.kinds import KindDeploys
 from tests.model.test_deploys import Deploys, FileDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
@@ -75,4 +76,15 @@ def test_a_file_that_only_a_service_at_0_takes_does_not_hold_the_alias():
     model.time_passes(8)
     model.the_other_field_is_patched("db", "good", seconds=12)
     model.deployed()
+    model.teardown()
+
+
+def test_a_switch_and_the_wakeup_of_a_paused_update_write_one_label():
+    """I3: either write resumes the timer's update, and replaces its previous spec."""
+    model = KindDeploys()
+    model.begin("timer", action="pause", replicas=(1, 1, 1), in_flight=3, lags=True)
+    model.rotated_while_a_runs(seconds=5)
+    model.a_is_deployed()
+    model.one_cycle()
+    model.rotated_while_a_runs(seconds=0)
     model.teardown()
