@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.model.kinds import KindDeploys
+from tests.model.kinds import KindDeploys, Kinds
 from tests.model.test_deploys import Deploys, FileDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
@@ -87,4 +87,13 @@ def test_a_switch_and_the_wakeup_of_a_paused_update_write_one_label():
     model.a_is_deployed()
     model.one_cycle()
     model.rotated_while_a_runs(seconds=0)
+    model.teardown()
+
+
+def test_a_timer_whose_image_was_missing_for_its_whole_delay_keeps_its_usual_run():
+    """Its only run that Swarm remembers follows a rejected task, and the delay after that."""
+    model = Kinds()
+    model.begin("hourly timer", replicas=(2, 1, 2))
+    model.cannot_be_started("a", image=True)
+    model.time_passes(8)
     model.teardown()

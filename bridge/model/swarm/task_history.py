@@ -124,17 +124,17 @@ class Slot:
 def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> Run:
     """Measure a run between its neighbours in the slot, since Swarm keeps no time of the start.
 
-    Swarm creates a task at its predecessor's exit, and starts it after the restart delay. One that
-    an update creates waits only for its predecessor to stop.
+    Swarm creates a task when its predecessor ends, even one that could not start, and starts it
+    after the restart delay. One that an update creates waits only for its predecessor to stop.
     """
     # ``written`` alone would not date the exit: a node that reconnects rewrites its ended tasks.
     exited_at = min(task.written, after.created if after else task.seen)
     lifetime = exited_at - task.created
-    if before is not None and outcome_of(before) not in EXITS:
+    if before is not None and outcome_of(before) in (None, TaskOutcome.REPLACED):
         if task.created < before.written < exited_at:
             lifetime = exited_at - before.written
         return Run(task, lifetime)
-    if before is not None:
+    if before is not None and outcome_of(before) in EXITS:
         return Run(task, lifetime - restart_delay)
     if lifetime < restart_delay:
         return Run(task, lifetime)  # it cannot have waited

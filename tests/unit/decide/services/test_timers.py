@@ -69,6 +69,15 @@ def test_a_timer_that_has_run_once_is_healthy_during_its_delay():
     assert condition(world(ran_once(ago=3700), None, TIMER)).state == State.DEGRADED
 
 
+@pytest.mark.parametrize("error", ["No such image: timer", "No such container: 1f"])
+def test_the_delay_after_a_task_that_did_not_exit_is_no_part_of_the_next_run(error):
+    at = NOW - 100 - 3602
+    state = "rejected" if "image" in error else "failed"
+    ended = {"state": state, "desired_state": "shutdown", "error": error, "seen": at, "written": at}
+    before = task_of(API, "db_v2", number=0, slot=1, created=at - 1, **ended)
+    assert measured(TIMER, [before, *ran_once(seconds=3602)]) == 2.0
+
+
 def test_a_first_rollout_that_replaces_a_dead_credential_makes_no_worker_a_server():
     crashed = slot(1, 1, state="failed")
     assert measured(TIMER, ran_once(), measure=False) == 2.0
