@@ -301,6 +301,17 @@ class Kinds(Exiting, Model):
         if self.holds_its_job:
             self.the_job_is_held()
             self.scale_a(0)
+        elif self.form.is_replicated_job and self.crashes("a"):
+            self.the_crashing_job_is_held()
+
+    def the_crashing_job_is_held(self) -> None:
+        """Swarm retries it for ever, and no job is cut short. So an operator must be called."""
+        self.seconds_pass(90)
+        if not self.unfinished_tasks_of_a() or not self.crashes("a"):
+            return
+        for hold in self.plan.holds:
+            assert not (hold.reason == Reason.WOULD_RERUN and hold.waits), hold
+        self.scale_a(0)
 
     def the_job_is_held(self) -> None:
         """Under ``hold`` a rotation does not end, and says which key would end it."""
