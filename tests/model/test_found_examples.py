@@ -2,6 +2,7 @@
 
 import pytest
 
+from bridge.model.reasons import Reason
 from tests.model.kinds import KindDeploys, Kinds
 from tests.model.test_deploys import Deploys, FileDeploys
 from tests.model.test_files import Files
@@ -97,3 +98,17 @@ def test_a_timer_whose_image_was_missing_for_its_whole_delay_keeps_its_usual_run
     model.cannot_be_started("a", image=True)
     model.time_passes(8)
     model.teardown()
+
+
+def test_a_job_that_crashes_for_ever_on_the_former_value_is_held_and_not_awaited():
+    """Each new attempt is a change of the job, so no timeout would ever run out."""
+    model = Kinds()
+    model.begin("long replicated job")
+    model.swarm.rejected.add(model.current_value("db"))
+    model.scale_a(0)
+    model.time_passes(2)
+    model.a_is_deployed()
+    model.rotate("db", "good")
+    model.seconds_pass(40)
+    (hold,) = (hold for hold in model.plan.holds if hold.reason == Reason.WOULD_RERUN)
+    assert not hold.waits

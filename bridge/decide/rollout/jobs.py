@@ -33,6 +33,11 @@ def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
             return None
         return binding.held(Reason.WOULD_RERUN, message, waits=True, until=finished_at)
 
+    if crashing := rollout.observed.crashing:
+        # Each attempt counts as a change, so the timeout below would never run out.
+        message += f", but {crashing}; if its former version is the cause, remove it, and deploy it"
+        return binding.held(Reason.WOULD_RERUN, f"{message} again after the rollout")
+
     overdue_at = changed_at + context.rollout.timeout
     if context.now < overdue_at:
         return binding.held(Reason.WOULD_RERUN, message, waits=True, until=overdue_at)
