@@ -10,8 +10,9 @@ STAMP := $(VENV)/.installed
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
 # when it is free.
 PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
-# `house` runs these, so `main-tests` leaves them out: the checks of the code, and the unit tests of the
-# core, with branch coverage. What operators are told of their commands is decided there, too.
+# `house` runs these: the checks of the code, and the unit tests of the core, with branch coverage. What
+# operators are told of their commands is decided there, too. Measuring more than doubles their time, so
+# `make test` leaves them to `house` only with COVERAGE=yes, as in CI.
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
 	tests/unit/operate/test_from_vault.py
 HOUSE := tests/house $(CORE)
@@ -62,10 +63,11 @@ quick-tests: $(STAMP)
 
 test: $(STAMP) ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
-	@$(MAKE) --no-print-directory --jobs=3 main-tests house types
+	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
 main-tests: $(STAMP)
-	$(PYTEST) -n 5 $(HOUSE:%=--ignore %) --ignore tests/model -m "main_feature or ($(SHORT) and not servers)"
+	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model \
+		-m "main_feature or ($(SHORT) and not servers)"
 
 test-servers: $(STAMP) ## Run the other tests of the bridge and its commands on real servers
 	$(PYTEST) --ignore tests/unit --ignore tests/model -m "$(SHORT) and servers and not main_feature"
@@ -91,7 +93,9 @@ contracts: $(STAMP) ## Check which layer imports which
 
 house: $(STAMP) ## Check the complexity of the code, and the branch coverage of the core
 	$(BIN)/python -m pytest -q tests/house
-	$(BIN)/coverage run -m pytest -q $(CORE)
+	@$(BIN)/coverage erase
+	$(BIN)/coverage run -m pytest -q -n auto $(CORE)
+	@$(BIN)/coverage combine --quiet
 	@$(BIN)/python -m tests.house.branches
 
 test-models: $(STAMP) ## Check the invariants on fake servers, with scripted and a few random sequences of faults
@@ -223,4 +227,4 @@ image: ## Build the image; its base's digest and its bill of materials go to bui
 	@echo "Built $(IMAGE). To build it again on the same base: make image BASE=$$(cat $(BUILT)/base)"
 
 clean: ## Remove everything that these commands installed here
-	rm -rf $(VENV) build .engines .hashicorp .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .coverage
+	rm -rf $(VENV) build .engines .hashicorp .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .coverage*

@@ -39,8 +39,22 @@ MAIN_FEATURES = {
 
 SLOW_UNIT_TESTS = frozenset(
     (
+        # Each test runs dozens or hundreds of whole cycles on servers in memory.
+        "decide/reuse/test_planner.py",
+        "decide/test_adopted_alias.py",
         "decide/test_aliases.py",
+        "decide/test_first_tasks.py",
+        "decide/test_several_files.py",
+        "decide/test_untried_files.py",
+        "decide/versions/test_content_age.py",
+        "operate/test_from_vault.py",
+        "report/test_reused_projection.py",
+        # Counting bytecode instructions makes the code several times slower.
+        "config/test_reading_growth.py",
         "test_growth.py",
+        # They start the program again and again.
+        "cli/test_completion.py",
+        "test_forks.py",
     )
 )
 """The files in ``tests/unit`` that `make quick` leaves to `make test`."""
