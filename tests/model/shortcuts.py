@@ -15,7 +15,7 @@ from bridge.decide.reuse.planner import Planner
 from bridge.decide.services.progress import on_trial
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan, without_postponed
+from bridge.model.cycle.plan import Plan, only_mirrors, without_postponed
 from bridge.model.cycle.world import World
 from bridge.model.swarm.by_version import by_version
 from bridge.model.swarm.service_kinds import with_kinds
@@ -111,6 +111,7 @@ def _fields_of(value: Any) -> dict[str, Any]:
 def _comparable_plan(plan: Plan, world: World, *, postpones: bool) -> dict[str, Any]:
     """Return a plan's fields. The order of reports is free between secrets, that of chains not."""
     values = _fields_of(without_postponed(plan) if postpones else plan)
+    values["chains"] = sorted(values["chains"], key=only_mirrors)  # as they are carried out
     values["finished"] = plan.finished
     values["conditions"] = grouped((condition.name, condition) for condition in plan.conditions)
     values["holds"] = grouped((hold.secret, hold) for hold in plan.holds)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
@@ -140,6 +141,19 @@ class ManyGroups(Stack):
     def all_are_rotated(self):
         for path in PATHS:
             self.rotated(path)
+
+    @step()
+    def all_are_rotated_in_a_slow_vault(self):
+        """Each cycle has the time to mirror only some of the versions."""
+        self.all_are_rotated()
+        read_version = self.vault.read_version
+
+        def slow_read(*arguments):
+            self.clock.now += 1.0
+            return read_version(*arguments)
+
+        with patch.object(self.vault, "read_version", slow_read):
+            self.time_passes(3)
 
     @step(count=(1, 4))
     def paths_are_deleted(self, count):

@@ -1,6 +1,7 @@
 """Makes the plan of a cycle from a decision about what has changed, and from earlier results.
 
-The plan equals that of ``decide`` for the whole world, but for the order of its reports.
+The plan equals that of ``decide`` for the whole world, but for the order of its reports, and
+that versions are mirrored last, as ``apply`` does anyway.
 ``docs/design/cost.md`` says why.
 """
 
@@ -9,6 +10,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import filterfalse
 from math import inf
 from typing import TypeVar
 
@@ -21,7 +23,7 @@ from bridge.decide.reuse.results import SecretResult, concerns_whole_swarm, resu
 from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, concerns
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan import Plan, only_mirrors
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -125,7 +127,7 @@ class Planner:
         for name, result in self._results.items():
             if result.valid_until <= now or (result.postponed and not postpones):
                 yield secret_key(name)
-        yield from map(secret_key, (*swarm.wishes, *swarm.fields))
+        yield from map(secret_key, (*swarm.wishes, *swarm.fields, *swarm.refusals))
         yield from (secret_key(hold.secret) for hold in inputs.unmet)
         for backoff in inputs.memory.backoffs.values():
             yield from map(secret_key, backoff.secrets)
@@ -202,8 +204,10 @@ class Planner:
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
         reports = _reports_of((*configured, *results.values()))
+        plan = _with_reused(plan, reused)
         return replace(
-            _with_reused(plan, reused),
+            plan,
+            chains=(*filterfalse(only_mirrors, plan.chains), *reports.chains),
             holds=reports.holds,
             conditions=reports.conditions,
             notices=reports.notices,
@@ -212,15 +216,23 @@ class Planner:
 
 
 def _reports_of(results: Iterable[SecretResult]) -> Plan:
+    """Return a plan with the reports and the creations of all secrets, in their order."""
+    creations: list[Chain] = []
     holds: list[Hold] = []
     notices: list[Hold] = []
     conditions: list[Condition] = []
     for result in results:
+        creations += result.creations
         holds += result.holds
         notices += result.notices
         if result.condition:
             conditions.append(result.condition)
-    return Plan(chains=(), holds=tuple(holds), conditions=tuple(conditions), notices=tuple(notices))
+    return Plan(
+        chains=tuple(creations),
+        holds=tuple(holds),
+        conditions=tuple(conditions),
+        notices=tuple(notices),
+    )
 
 
 def _with_reused(plan: Plan, reused: Iterable[SecretResult]) -> Plan:

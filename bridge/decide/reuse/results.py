@@ -16,7 +16,7 @@ from bridge.decide.versions.overdue import age_of
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, concerns
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.cycle.plan import Plan, may_be_postponed
+from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
@@ -37,7 +37,8 @@ class SecretResult:
     """The part of a plan that concerns one secret.
 
     Attributes:
-        postponed: Its chains, if all of them may wait for a later full read.
+        creations: Its chain that mirrors a version. That stays the same until it is carried out.
+        postponed: Its chains that may wait for a later full read.
         unconfirmed: As in ``Plan``.
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: As in ``Plan``; infinity if there is no such time.
@@ -47,6 +48,7 @@ class SecretResult:
     condition: Condition | None = None
     holds: tuple[Hold, ...] = ()
     notices: tuple[Hold, ...] = ()
+    creations: tuple[Chain, ...] = ()
     postponed: tuple[Chain, ...] = ()
     unconfirmed: frozenset[str] = frozenset()
     is_rolling: bool = False
@@ -97,12 +99,19 @@ def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
         results[hold.secret].holds += (hold,)
     for notice in plan.notices:
         results[notice.secret].notices += (notice,)
-    for chain in filter(may_be_postponed, plan.chains):
-        [name], _ = concerns(chain[0])
-        results[name].postponed += (chain,)
+    for chain in plan.chains:
+        if only_mirrors(chain):
+            results[_secret_of(chain)].creations += (chain,)
+        elif may_be_postponed(chain):
+            results[_secret_of(chain)].postponed += (chain,)
     for target in decided.versions.targets:
         results[target.secret.name].unconfirmed = target.ended
     return results
+
+
+def _secret_of(chain: Chain) -> str:
+    [name], _ = concerns(chain[0])
+    return name
 
 
 def _rollouts(decided: Decided) -> Iterator[ServiceRollout]:
@@ -159,7 +168,7 @@ def _unsteady_secrets(decided: Decided) -> Iterator[str]:
 def _busy_secrets(plan: Plan) -> Iterator[str]:
     """Yield the names of the secrets with an action that is due, or a hold that soon ends."""
     for chain in plan.chains:
-        if not may_be_postponed(chain):
+        if not (only_mirrors(chain) or may_be_postponed(chain)):
             yield from (name for action in chain for name in concerns(action)[0])
     for hold in plan.holds:
         if not hold.secret or (hold.waits and hold.reason not in _WAITS_FOR_OTHERS):
@@ -168,7 +177,7 @@ def _busy_secrets(plan: Plan) -> Iterator[str]:
 
 def _is_unsteady_in_vault(target: Target) -> bool:
     """Return whether Vault's answer is in doubt or unusable, or a generation is being replaced."""
-    if target.hold or target.create or target.unproven or target.urgent:
+    if target.hold or target.unproven or target.urgent:
         return True
     valid = [version for version in target.own if version.leased and not version.leased.ended]
     return len(valid) > 1

@@ -99,13 +99,17 @@ def is_written(plan: Plan) -> bool:
     return not all(map(renews, plan.chains))
 
 
+def only_mirrors(chain: Chain) -> bool:
+    """Return whether a chain does nothing but mirror KV versions."""
+    return all(isinstance(action, CreateSecret) for action in chain)
+
+
 def needs_fresh_read(chain: Chain) -> bool:
     """Return whether a chain would be wrong if the objects that it rests on had changed unseen.
 
     Mirroring a KV version is safe: it changes no service, and the engine refuses a taken name.
     """
-    only_mirrors = all(isinstance(action, CreateSecret) for action in chain)
-    return not (only_mirrors or renews(chain))
+    return not (only_mirrors(chain) or renews(chain))
 
 
 def needs_full_read(plan: Plan) -> bool:

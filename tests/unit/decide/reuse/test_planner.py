@@ -165,6 +165,7 @@ def test_services_roll_while_other_versions_are_still_being_mirrored():
     crowd.run(2)
     assert len(crowd.updates()) == before + 1
     assert len(crowd.swarm.secrets()) < 16
+    assert crowd.run(1)[0] < 8  # a version that waits to be mirrored is not decided again
     crowd.cycles_come_to_rest()
     assert crowd.all_are_synced()
 
