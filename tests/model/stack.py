@@ -145,6 +145,8 @@ class Stack(Promises):
         """I7: services that a deploy has sent back leave the alias together, for a proven one."""
         for reference in secrets_of(before["TaskTemplate"]):
             if reference["SecretID"] in self.alias_of:
+                if not count_of(before):
+                    return False  # it starts no task, and its alias may follow an untried version
                 held = self.look().mirror_by_id.get(self.alias_of[reference["SecretID"]])
                 own = self.look().mirrors_of("default", held.secret) if held else ()
                 proven = (v for v in own if v.good or self.awaits_only_a_deploy(v.id))
