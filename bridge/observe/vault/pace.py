@@ -127,5 +127,6 @@ class RecentChanges:
         """Return the seconds until a unit's next read; None if it has no recent change."""
         if self._until.keys().isdisjoint(unit):
             return None
-        self._until = {source: until for source, until in self._until.items() if now < until}
+        for source in [source for source, until in self._until.items() if until <= now]:
+            del self._until[source]
         return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)

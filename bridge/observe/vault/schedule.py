@@ -74,7 +74,8 @@ class VaultSchedule:
         """Return the unit to read now, and mark it as being read; None if nothing is due."""
         if self.due() > now:
             return None
-        urgent = [n for n in self._wanted | self._preferred if self._due.get(n, _NEVER) <= now]
+        # An update may be waiting for a wanted unit, while a thousand preferred ones are overdue.
+        urgent = self._due_among(self._wanted, now) or self._due_among(self._preferred, now)
         number = min(urgent, key=self._due.__getitem__, default=self._earliest())
         if number is None:
             return None
@@ -82,6 +83,9 @@ class VaultSchedule:
         self._due.pop(number, None)
         self._probing = self.away
         return self._units[number]
+
+    def _due_among(self, numbers: Iterable[int], now: float) -> list[int]:
+        return [number for number in numbers if self._due.get(number, _NEVER) <= now]
 
     def answered(self, unit: Unit, started: float, pause: float = 0.0) -> None:
         """Schedule a unit's next read after an answer.

@@ -98,6 +98,16 @@ def test_wanted_unit_is_read_on_time_and_before_overdue_ones() -> None:
     assert _take_all(schedule, NOW + 300) == units
 
 
+def test_a_wanted_unit_comes_before_preferred_ones_that_are_overdue() -> None:
+    schedule, units = _schedule(10)
+    _take_all(schedule, NOW)
+    schedule.prefer(unit.sources[0] for unit in units)
+    schedule.all_due(NOW + 1)
+    schedule.answered(schedule.take(NOW + 1), NOW + 1)
+    schedule.want(units[0], NOW + 2)
+    assert schedule.take(NOW + 2) == units[0]
+
+
 def test_wanting_a_unit_later_does_not_postpone_it() -> None:
     schedule, (unit,) = _schedule(1)
     _take_all(schedule, NOW)
