@@ -68,8 +68,8 @@ def marks_of(test: pytest.Function) -> Iterator[str]:
         if file in SLOW_UNIT_TESTS:
             yield "slow"
         return
-    # Every server keeps its files in `run_directory`. Contract tests ask for theirs as they run.
-    if "run_directory" in test.fixturenames or folder == "contract":
+    # The fixtures of all servers use `run_directory`. Tests in these folders also start their own.
+    if "run_directory" in test.fixturenames or folder in ("contract", "integration"):
         yield "servers"
     is_listed = folder == "integration" and MAIN_FEATURES.get(file) == test.originalname
     if is_listed and not test.get_closest_marker("acceptance"):
