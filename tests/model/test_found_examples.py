@@ -4,6 +4,7 @@ import pytest
 
 from bridge.model.reasons import Reason
 from tests.model.kinds import KindDeploys, Kinds
+from tests.model.test_advice import LeasedAdvised
 from tests.model.test_deploys import Deploys, FileDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
@@ -112,3 +113,52 @@ def test_a_job_that_crashes_for_ever_on_the_former_value_is_held_and_not_awaited
     model.seconds_pass(40)
     (hold,) = (hold for hold in model.plan.holds if hold.reason == Reason.WOULD_RERUN)
     assert not hold.waits
+
+
+def test_damped_replacements_of_two_dead_credentials_share_an_update():
+    """I17: Swarm rolls ``b`` back for either one, so they must not take turns."""
+    model = LeasedAdvised()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(2, 1),
+        in_flight=1,
+        everybody=True,
+        lags=False,
+        default=20.0,
+        longest=120.0,
+        every=90.0,
+        verified=True,
+        kind="pipeline",
+        crashes=True,
+    )
+    model.a_node_dies(node="n3")
+    model.somebody_revokes(name="db", back=1, custody=True)
+    model.answers_of_vault_come_late(late=("new", "none", "new", "former", "new", "former"))
+    model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=0, standby=False)
+    model.somebody_asks_for_a_rotation()
+    model.a_long_time_passes(times=50)
+    model.time_passes(times=1, choice=8)
+    model.restarted()
+    model.a_whole_rotation(name="mq", kind="late", how="now")
+    model.time_passes(times=5, choice=3)
+    model.falls_ill(name="a")
+    model.restarted()
+    model.falls_ill(name="a")
+    model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=2, standby=True)
+    model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=1, standby=True)
+    model.the_plain_one_is_rotated()
+    model.restarted()
+    model.the_swarm_is_lost_during_a_rotation(name="db", cycles=1, standby=False)
+    model.somebody_is_quicker(after=3)
+    model.wish(name="mq", do="resume")
+    model.a_node_dies(node="n3")
+    model.a_role_is_moved_and_deleted(seconds=0)
+    model.events_are_lost(seconds=1)
+    model.a_role_is_moved_and_deleted(seconds=0)
+    model.restarted()
+    model.somebody_keeps_revoking(name="mq", times=4, gap=8)
+    model.a_long_time_passes(times=50)
+    model.events_are_lost(seconds=1)
+    model.wish(name="mq", do="resume")
+    model.time_passes(times=8, choice=10)
+    model.teardown()

@@ -21,7 +21,7 @@ from bridge.decide.versions.approvals import passes_windows
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import Phase
+from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
@@ -306,21 +306,18 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
     """Back off from an update that another tool, or Swarm, reverts again and again."""
     service, swap = binding.service, binding.swap
     context, now = case.context, case.context.now
-    sent_times = context.memory.rolls.get((service.id, swap.to_id), ()) if swap else ()
-    repeats = sum(sent_at > now - FORGOTTEN_AFTER for sent_at in sent_times) - 1
-    if swap is None or repeats < 1:
-        return None  # the first repair is sent at once
-    last_sent = sent_times[-1]
+    until = _damped_until(binding, context)
+    if swap is None or until is None:
+        return None
+    last_sent = context.memory.rolls[service.id, swap.to_id][-1]
     by_swarm = service.update == UpdateState.ROLLBACK_COMPLETED and service.previous is None
     if binding.on_alias and not by_swarm and now >= last_sent + UNSEEN:
         return None  # deploys are expected to name the alias, and each try counts towards the bake
 
-    longest = LONGEST_DAMPING
-    if binding.lost:
-        longest = FIRST_DAMPING  # tasks fail without the file
-    elif binding.has_ended:
-        longest = DAMPING_IN_LOCKOUT
-    until = last_sent + backoff_delay(repeats, FIRST_DAMPING, longest)
+    if binding.has_ended:
+        # Replacements that took turns would each fail for the other dead credential (I17).
+        dead = (other for other in case.rollout.bindings.values() if other.has_ended)
+        until = max(_damped_until(other, context) or until for other in dead)
     if now >= until:
         return None
     visible_at = context.rolled_at[service.id] + UNSEEN
@@ -328,11 +325,27 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
         # This read may predate the latest update, so it does not show that anybody reverted it.
         message = f"waits until Swarm shows the latest update of {service.name}"
         return binding.held(Reason.LOOKING_AGAIN, message, waits=True, until=visible_at)
-    if by_swarm:
+    if service.update in ROLLED_BACK and service.previous is None:  # even if that rollback failed
         message = f"it fails on {swap.to_name}: Swarm rolls that back each time"
         return binding.held(Reason.SERVICE_UNHEALTHY, message, until=until)
     message = f"somebody moves {service.name} away from {swap.to_name} again and again"
     return binding.held(Reason.DRIFTED, message, until=until)
+
+
+def _damped_until(binding: Binding, context: Context) -> float | None:
+    """Return when a change may be sent once more; None if it is not damped."""
+    if binding.swap is None:
+        return None
+    sent_times = context.memory.rolls.get((binding.service.id, binding.swap.to_id), ())
+    repeats = sum(sent_at > context.now - FORGOTTEN_AFTER for sent_at in sent_times) - 1
+    if repeats < 1:
+        return None  # the first repair is sent at once
+    longest = LONGEST_DAMPING
+    if binding.lost:
+        longest = FIRST_DAMPING  # tasks fail without the file
+    elif binding.has_ended:
+        longest = DAMPING_IN_LOCKOUT
+    return sent_times[-1] + backoff_delay(repeats, FIRST_DAMPING, longest)
 
 
 GATES = (
