@@ -316,8 +316,7 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
 
     if binding.has_ended:
         # Replacements that took turns would each fail for the other dead credential (I17).
-        dead = (other for other in case.rollout.bindings.values() if other.has_ended)
-        until = max(_damped_until(other, context) or until for other in dead)
+        until = _last_damping_in_lockout(case.rollout)
     if now >= until:
         return None
     visible_at = context.rolled_at[service.id] + UNSEEN
@@ -330,6 +329,12 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
         return binding.held(Reason.SERVICE_UNHEALTHY, message, until=until)
     message = f"somebody moves {service.name} away from {swap.to_name} again and again"
     return binding.held(Reason.DRIFTED, message, until=until)
+
+
+def _last_damping_in_lockout(rollout: ServiceRollout) -> float:
+    """Return when the replacements of all of a service's dead credentials may be sent."""
+    dead = (binding for binding in rollout.bindings.values() if binding.has_ended)
+    return max(_damped_until(binding, rollout.context) or 0.0 for binding in dead)
 
 
 def _damped_until(binding: Binding, context: Context) -> float | None:
