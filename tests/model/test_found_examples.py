@@ -162,3 +162,25 @@ def test_damped_replacements_of_two_dead_credentials_share_an_update():
     model.wish(name="mq", do="resume")
     model.time_passes(times=8, choice=10)
     model.teardown()
+
+
+def test_a_newer_version_replaces_a_suspect_whose_try_somebody_has_spoiled():
+    """After a change of the service no failure counts, so the try would never get its verdict."""
+    model = Files()
+    model.begin(
+        actions=("rollback", "pause", "continue"),
+        replicas=(3, 1, 1),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        keep=2,
+        waves=(("b",),),
+        verified=True,
+        skips=True,
+        apart=True,
+    )
+    model.somebody_is_quicker(after=3)
+    model.rotate(path="key", kind="good")
+    model.a_whole_rotation(path="db", kind="first")
+    model.edited(name="b", what="env")
+    model.teardown()
