@@ -60,13 +60,13 @@ def _configuration(schema: Json) -> Iterator[str]:
     yield (
         "One YAML file: the one that `-c` names, else `$BRIDGE_CONFIG`, else"
         " `/etc/vault-bridge/bridge.yaml`. Unknown keys, keys given twice and wrong types are"
-        " refused, all mistakes at once, each with its line and never with its value. Files that"
-        " `*_file` keys name are read again when they are needed; relative paths are meant from the"
+        " refused. All errors are reported at once, each with its line and without its value. Files"
+        " that `*_file` keys name are read again when they are needed. Relative paths start at the"
         " configuration file's folder."
     )
     yield ""
     yield (
-        "Durations carry their unit: `500ms`, `10s`, `1m30s`, `24h`, `90d`. Slashes at the ends of"
+        "Durations need a unit: `500ms`, `10s`, `1m30s`, `24h`, `90d`. Slashes at the ends of"
         " mounts, paths and namespaces do not matter: Vault lists them as `secret/`. Editors that"
         " know the YAML language server complete and check the file by its first line,"
         " `# yaml-language-server: $schema=schema.json`, with the path of"
@@ -307,7 +307,7 @@ def _commands() -> Iterator[str]:
     yield ""
     yield "## Exit codes"
     yield ""
-    yield "Where several apply, the highest."
+    yield "If several apply, the highest is used."
     yield ""
     yield "| code | meaning |"
     yield "| --- | --- |"
@@ -321,7 +321,7 @@ _MEANINGS = {
     " the bridge is stuck or gone",
     Exit.USAGE: "the command line or the configuration is wrong",
     Exit.HELD: "something is held or was refused; `status` has the reason",
-    Exit.UNREACHABLE: "Vault or the swarm is not reachable, or Vault refuses our login",
+    Exit.UNREACHABLE: "Vault or the swarm is not reachable, or Vault refuses the bridge's login",
     Exit.ROLL_FAILED: "a roll failed",
     Exit.CHANGES: "`plan --exit-code` only: there are changes",
 }
