@@ -74,6 +74,8 @@ def _new_record(
     service = rollout.service
     replaced = _unproven_record(rollout, binding.current)
     inherited = replaced.before if replaced and not replaced.back else None
+    if replaced and replaced.untried and binding.current and binding.current.good:
+        inherited = None  # others proved it while this service had no task, so it is the baseline
     record = RollRecord(
         before=(),
         index=service.index,
