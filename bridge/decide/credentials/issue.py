@@ -13,9 +13,9 @@ from bridge.decide.versions.target import Target, name_holder
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
-from bridge.model.stored.requests import Do, asked_for
+from bridge.model.stored.requests import Do, Request, asked_for
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import moment, timestamp
+from bridge.model.text.times import instant, moment, timestamp
 from bridge.model.versions.documents import (
     NEVER_ROTATED,
     Document,
@@ -75,7 +75,12 @@ def mint(
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
     if isinstance(document, StaticDocument) and (written := _last_request(target, context)):
         labels[REQUESTS_AFTER] = written
-    requester_labels = _requester_labels(target, newest, reason, context)
+    vault_request = asked_in_vault(target, newest, context.vault) if newest else None
+    if vault_request and not rotate and _password_is_older(role, document, vault_request):
+        # It may be the password that has leaked, so the request stays open for the next generation.
+        vault_request = None
+        labels[REQUESTS_AFTER] = timestamp(0)
+    requester_labels = _requester_labels(target, vault_request, reason, context)
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
@@ -152,8 +157,15 @@ def _last_request(target: Target, context: Context) -> str | None:
     return None
 
 
+def _password_is_older(role: str, document: Document | Unreadable | None, request: Request) -> bool:
+    """Return whether Vault last rotated a static role before a write to ``rotate_on``."""
+    if not isinstance(document, StaticDocument) or role not in document.roles:
+        return False
+    return instant(document.roles[role].rotated) < instant(request.created)
+
+
 def _requester_labels(
-    target: Target, newest: SecretVersion | None, reason: Reason, context: Context
+    target: Target, vault_request: Request | None, reason: Reason, context: Context
 ) -> dict[str, str]:
     """Return the labels that record who requested the generation, for the evidence.
 
@@ -161,7 +173,6 @@ def _requester_labels(
     """
     request = context.swarm.wishes.get(target.secret.name)
     labels = asked_for(request, Do.ROTATE) if reason == Reason.ROTATION_ASKED else {}
-    vault_request = asked_in_vault(target, newest, context.vault) if newest else None
     return {**labels, **vault_request.label} if vault_request else labels
 
 
