@@ -333,7 +333,7 @@ def _history(secret: str, records: Sequence[Record]) -> History:
 def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> None:
     """Mark the versions with which the bridge began: at first, and after each `forget`."""
     by_name = {rotation.name: rotation for rotation in rotations}
-    has_version = any(rotation.began is None for rotation in rotations)  # adopted, or older
+    has_version = _has_version_from_before(rotations)
     created = set[str]()
     for record in records:
         rotation = by_name.get(str(record.get("rotation")))
@@ -344,6 +344,19 @@ def _mark_first(rotations: Sequence[Rotation], records: Iterable[Record]) -> Non
             has_predecessor = bool(rotation.formers) or (rotation.issued and rotation.version > 1)
             rotation.first = not (has_version or has_predecessor or rotation.adopted)
             has_version = has_version or record.get("outcome") == "done" or not rotation.failed
+
+
+def _has_version_from_before(rotations: Sequence[Rotation]) -> bool:
+    """Return whether a version was adopted, or is older than the records.
+
+    A later one may lack the record of its creation too, if a crash has lost that.
+    """
+    first = next((rotation for rotation in rotations if rotation.began is not None), None)
+    for rotation in rotations:
+        is_later = first is not None and rotation.version > first.version
+        if rotation.began is None and (rotation.adopted or not is_later):
+            return True
+    return False
 
 
 def _add_unrevoked(

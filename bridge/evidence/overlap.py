@@ -120,15 +120,16 @@ def _apply_record(held: dict[str, set[int]], record: Record) -> None:
     elif act == Event.CONVERGED and service in held:
         held[service] = {version}
     elif act == Event.GOOD:
-        # Every service has a good version.
-        held.update({name: {version} for name in held})
+        # Every service has proved a good version, but a deploy may have sent it back to the alias.
+        held.update({name: {version} | _task_versions(record, name) for name in held})
     elif act in _OUT_OF_USE:
         held.update({name: has - {version} for name, has in held.items()})
 
 
-def _task_versions(record: Record) -> set[int]:
-    """Return the versions in a record's task rows."""
-    versions = (row.get("version") for row in task_rows(record))
+def _task_versions(record: Record, service: str | None = None) -> set[int]:
+    """Return the versions in a record's task rows, or in those of one service."""
+    rows = (row for row in task_rows(record) if service in (None, row.get("service")))
+    versions = (row.get("version") for row in rows)
     return {version for version in versions if isinstance(version, int)}
 
 

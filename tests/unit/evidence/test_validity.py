@@ -186,3 +186,24 @@ def test_an_end_is_confirmed_only_by_a_lookup(lease, fields):
     world = leased_world([generation_secret(1)], [], {"db_v1": GenerationView(NOW, lease, lease)})
     mark = Annotate.on(world.swarm.mirrors[0], reason=Reason.CREDENTIAL_ENDED, why="")
     assert _fields(mark, world) == fields
+
+
+def test_an_overlap_outlasts_good_while_a_deploy_has_sent_a_service_back_to_the_alias():
+    still_on_alias = [{"service": "web", "version": 1, "tasks": 2}]
+    records = [
+        *rollout(1, 0, "mirrored"),
+        record("mirrored", 2, 10),
+        record("rolling", 2, 10, service="api", former=1),
+        record("moved_by_others", 1, 10, service="web"),
+        record("converged", 2, 11, service="api"),
+        record("good", 2, 11, tasks=still_on_alias),
+        record("rolling", 2, 12, service="web", former=1),
+        record("converged", 2, 13, service="web"),
+    ]
+    assert windows(records)[1] == [(10, 13)]
+
+
+def test_the_first_version_is_no_rotation_if_the_record_of_a_later_one_is_lost():
+    lost_creation = rollout(2, 10)[1:]
+    [history] = histories_of([*rollout(1, 0), *lost_creation])
+    assert [rotation.is_rotation for rotation in history.rotations] == [False, True]
