@@ -1,7 +1,8 @@
 """Measures how the cost of rotations depends on the size of the swarm, on real servers.
 
 Each secret has an alias and a service that names it, and the status is written to Vault, as in the
-configuration that `init` writes. Only the first service has a task. One bridge serves all
+configuration that `init` writes. Only the first service has a task. The bake is short, and ten
+services roll at a time, since 1,000 would take most of an hour one by one. One bridge serves all
 measurements of a size; details go to stderr.
 """
 
@@ -19,6 +20,7 @@ from statistics import median
 
 from bridge.model.text.times import moment
 from bridge.observe.swarm.cache import WHOLE
+from bridge.observe.vault.schedule import LONGEST_PERIOD
 from tests.bench.figures import Figure, print_table
 from tests.bench.subject import CountingSocket, Subject, Usage, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Json, Lab
@@ -43,8 +45,8 @@ class Options:
     measures: Collection[str] = MEASURES
     sizes: tuple[int, int] = (100, 1000)
     subject: Subject = field(default_factory=Subject)
-    bake: float = 30.0
-    max_in_flight: int = 1
+    bake: float = 2.0
+    max_in_flight: int = 10
     rotations: int = 3
     one_folder: bool = False
     timeout: float = 3600.0
@@ -268,7 +270,6 @@ _RATIOS = (
     ("one", "one rotation", "CPU-s"),
     ("cpu", "all at once, for each service", "CPU-s"),
     ("bytes", "all at once, read for each service", "MB"),
-    ("first", "all at once, until the first update", "s"),
 )
 
 
@@ -289,6 +290,10 @@ def all_figures(options: Options | None = None) -> Iterator[Figure]:
                 control=f"with {small}",
                 theirs=control[key],
             )
+    if "first" in results:
+        # It includes the writes to Vault, which take longer the more there are.
+        what = f"all at once, until the first update, {large} secrets"
+        yield Figure(what=what, ours=results["first"], unit="s", limit=LONGEST_PERIOD)
     if "after" in options.measures:
         yield Figure(
             what=f"the minute after a rotation, {large} secrets",
