@@ -73,13 +73,13 @@ def mint(
     if newest is None and isinstance(document, StaticDocument):
         role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
-    if isinstance(document, StaticDocument) and (written := _last_request(target, context)):
-        labels[REQUESTS_AFTER] = written
     vault_request = asked_in_vault(target, newest, context.vault) if newest else None
-    if vault_request and not rotate and _password_is_older(role, document, vault_request):
+    if not rotate and _password_is_older(role, document, vault_request):
         # It may be the password that has leaked, so the request stays open for the next generation.
         vault_request = None
         labels[REQUESTS_AFTER] = timestamp(0)
+    elif isinstance(document, StaticDocument) and (written := _last_request(target, context)):
+        labels[REQUESTS_AFTER] = written
     requester_labels = _requester_labels(target, vault_request, reason, context)
     return MintGeneration(
         secret=secret.name,
@@ -157,9 +157,11 @@ def _last_request(target: Target, context: Context) -> str | None:
     return None
 
 
-def _password_is_older(role: str, document: Document | Unreadable | None, request: Request) -> bool:
+def _password_is_older(
+    role: str, document: Document | Unreadable | None, request: Request | None
+) -> bool:
     """Return whether Vault last rotated a static role before a write to ``rotate_on``."""
-    if not isinstance(document, StaticDocument) or role not in document.roles:
+    if request is None or not isinstance(document, StaticDocument) or role not in document.roles:
         return False
     return instant(document.roles[role].rotated) < instant(request.created)
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.context import Context
 from bridge.decide.rollout.rollback import (
     Rollback,
-    is_tried_alone,
+    awaits_verdict_of_try,
     no_target_message,
     rollback_target,
 )
@@ -231,7 +231,7 @@ def _bind(
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
     suspect = target.suspect_for(service.id)
     wanted = suspect or target.for_service(service.id)
-    if current and _try_is_running(current, service) and current in target.mirrors:
+    if current and awaits_verdict_of_try(current, service) and current in target.mirrors:
         wanted = current  # any write would replace the suspect's one try
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
@@ -246,16 +246,6 @@ def _bind(
     if ids == {wanted.id} and not _files_change_now(files, wanted, apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
-
-
-def _try_is_running(version: SecretVersion, service: Service) -> bool:
-    """Return whether a suspect is being tried alone, and that can still end in a verdict.
-
-    Once somebody has changed the service, no failure counts. A newer version must not wait for one.
-    """
-    record = version.open_record(service.id)
-    is_intact = record is not None and record.frame in ("", service.frame)
-    return is_intact and is_tried_alone(version, service.id)
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
@@ -321,7 +311,7 @@ def _stays(binding: Binding, wanted: SecretVersion) -> bool:
     """
     current = binding.current
     if current and current in binding.target.mirrors:
-        return wanted.order < current.order or _try_is_running(current, binding.service)
+        return wanted.order < current.order or awaits_verdict_of_try(current, binding.service)
     return current is not None and current.outlived and wanted.made_before(current)
 
 

@@ -258,6 +258,16 @@ def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
     return bool(mark and mark.by == By.SUSPECT and mark.tried and version.open_record(service_id))
 
 
+def awaits_verdict_of_try(version: SecretVersion, service: Service) -> bool:
+    """Return whether a suspect is being tried alone, and that can still end in a verdict.
+
+    Once somebody has changed the service, no failure counts. A newer version must not wait for one.
+    """
+    record = version.open_record(service.id)
+    is_intact = record is not None and record.frame in ("", service.frame)
+    return is_intact and is_tried_alone(version, service.id)
+
+
 def no_target_message(service: Service, target: Target, current: SecretVersion, why: str) -> str:
     """Explain that a service has no rollback target, and what an operator can do."""
     message = f"{current.docker_name} is set aside ({why}), and there is no other version"

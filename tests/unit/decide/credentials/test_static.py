@@ -324,6 +324,24 @@ def test_rotate_on_write_before_mirroring_requests_no_generation() -> None:
         assert [reason for _, _, reason in issued] == ([Reason.ROTATION_DUE] if requested else [])
 
 
+@pytest.mark.parametrize(("rotated_ago", "is_answered"), [(60.0, False), (10.0, True)])
+def test_a_password_that_vault_has_set_answers_only_an_earlier_request(rotated_ago, is_answered):
+    on = KvPath("", "kv", "go")
+    request = KvDocument(timestamp(NOW - 30), 1, {1: KvVersion(timestamp(NOW - 30))})
+    roles = {"a": StaticRole(timestamp(NOW - rotated_ago), YEAR)}
+    roles["b"] = StaticRole(timestamp(NOW - DAY), YEAR)
+    paths = {PAIR: StaticDocument(roles), on: request}
+    observed = world_of(paths, [password(1, "a", DAY)], [service_of("api", "db_v1")])
+    [action] = actions_of(planned(observed, configured(rotate_on=on)), MintGeneration)
+    assert (action.role, action.rotate) == ("a", False)
+
+    second = password(2, "a", rotated_ago)
+    second = replace(second, created=NOW, labels={**second.labels, **action.labels})
+    observed = world_of(paths, [second], [service_of("api", "db_v2")])
+    expected = [] if is_answered else [("b", True, Reason.ROTATION_DUE)]
+    assert issues(planned(observed, configured(rotate_on=on))) == expected
+
+
 def test_resync_of_a_static_password_is_refused() -> None:
     request = OperatorRequest(do=Do.RESYNC, at="t", shape=Content(format=Format.JSON).shape)
     observed = world(
