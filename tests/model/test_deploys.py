@@ -131,9 +131,10 @@ class FileDeploys(KvStack, Files):
         if write.path != "db":
             return False
         idle_fields = set().union(*(files.values() for files in self.files.values()))
+        running = {raw["ID"] for raw in self.swarm.services() if replicas_of(raw)}
         for name, files in self.files.items():
             service_id = self.ids[name]
-            if not replicas_of(self.swarm.service(service_id)):
+            if service_id not in running:
                 continue
             started = {secret for service, secret in self.swarm.started if service == service_id}
             needed = {value for value in write.values if value.field in files.values()}
