@@ -228,5 +228,8 @@ def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool
         return True
     if any(service.stays_held for service in services_naming(aliases.outdated, swarm)):
         return False  # a job holds the switch, and each restart would lose the value again (I5)
+    newest = target.mirrors[0] if target.mirrors else aliases.due
+    if newest != aliases.due and newest.quarantined and not newest.rolled_back:
+        return False  # a service has failed on it, so the retry budget decides on the next (I11)
     # A newer one that is on trial may yet bring its value along.
     return [aliases.due] == _usable_versions(target, urgent=False)[:1]

@@ -478,6 +478,14 @@ def test_no_further_generation_is_issued_while_one_with_its_value_is_on_trial():
     assert (switched(plan), actions_of(plan, MintGeneration)) == ([], [])
 
 
+def test_an_alias_without_its_value_gets_no_generation_outside_the_retry_budget():
+    api = service_of("api", "db_v2")
+    suspect = {aside_label(api.id): Quarantine(By.SUSPECT, BORN, "why").write()}
+    tried = generation_secret(3, good=False, labels=suspect)
+    plan = issued(generation_secret(1), generation_secret(2), tried, alias_of="db_v1", on="db_v2")
+    assert not actions_of(plan, MintGeneration)
+
+
 def test_a_missing_alias_gets_a_new_generation_unproven():
     assert actions_of(issued(generation_secret(1), on="db_v1"), MintGeneration)
     plan = issued(
