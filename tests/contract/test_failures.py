@@ -72,6 +72,9 @@ def test_paused_update_keeps_healthy_old_tasks(side: SwarmSide) -> None:
     """Slots that began are finished: the failed one keeps crashing, and maybe one more."""
     service = _bad_roll(side, "pause", 4)
     side.until_state(service, "paused")
+    # The updater may have begun a slot whose task is not listed yet. It ignores a no-op write until
+    # that slot is done.
+    side.pass_by()
     assert side.spec(service) == ("bad",)
     assert side.previous(service) == ("good",)
     side.until(lambda: _has_settled(side, service))
