@@ -27,6 +27,7 @@ from tests.support.swarm import Engine, PrivateSwarm
 from tests.support.vault import VaultServer
 
 _TESTS = Path(__file__).parent
+_ENGINE_CRASH = "engine crash"
 
 settings.register_profile("noisy machines", deadline=None)
 settings.load_profile("noisy machines")
@@ -84,6 +85,16 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, Any]:
     return report
 
 
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Print the engine crashes after which a test got a new engine."""
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            crash = dict(getattr(report, "user_properties", ())).get(_ENGINE_CRASH)
+            if crash and report.when == "setup":
+                terminalreporter.section(f"dockerd had ended before {report.nodeid}", yellow=True)
+                terminalreporter.line(crash)
+
+
 def _require(
     *,
     engine: bool = False,
@@ -125,6 +136,15 @@ def swarm(request: pytest.FixtureRequest, run_directory: Path) -> Iterator[Engin
         engine.import_busybox()
     yield engine
     engine.close()
+
+
+@pytest.fixture
+def running_swarm(request: pytest.FixtureRequest, swarm: Engine) -> Engine:
+    """That engine; a new one if it has crashed, so that one crash does not fail all later tests."""
+    if isinstance(swarm, PrivateSwarm) and (crash := swarm.crash()):
+        request.node.user_properties.append((_ENGINE_CRASH, crash))
+        swarm.start_anew()
+    return swarm
 
 
 @pytest.fixture
@@ -217,7 +237,7 @@ def engine_host(request: pytest.FixtureRequest, swarm: Engine) -> str:
 def lab(
     request: pytest.FixtureRequest,
     tmp_path: Path,
-    swarm: Engine,
+    running_swarm: Engine,
     vault: VaultServer,
     engine_host: str,
 ) -> Iterator[Lab]:
@@ -225,7 +245,7 @@ def lab(
 
     With ``$BRIDGE_TEST_GUARD`` its bridges are behind a guard, and any refusal fails the test.
     """
-    test_lab = Lab(tmp_path, swarm, vault, engine_host)
+    test_lab = Lab(tmp_path, running_swarm, vault, engine_host)
     if os.environ.get("BRIDGE_TEST_GUARD") and not request.node.get_closest_marker("unguarded"):
         test_lab.behind_guard()
     yield test_lab

@@ -14,7 +14,7 @@ from tests.contract.sides import InMemory, RealSwarm, RealVault, SwarmSide, Vaul
 def side(request: pytest.FixtureRequest) -> Iterator[SwarmSide]:
     """A swarm; the real engine is started only for the real side."""
     real = request.param == "real"
-    swarm = RealSwarm(request.getfixturevalue("swarm")) if real else InMemory()
+    swarm = RealSwarm(request.getfixturevalue("running_swarm")) if real else InMemory()
     yield swarm
     swarm.close()
 

@@ -408,11 +408,12 @@ class RealSwarm(SwarmSide):
         self._restore.enter_context(self._engine.task_history(limit))
 
     def close(self) -> None:
-        self._restore.close()
-        self.room()
-        self._engine.remove(self.prefix)
-        with suppress(NotFound):
-            self._engine.api.remove_image(self._image)
+        with self._engine.cleaning_up():
+            self._restore.close()
+            self.room()
+            self._engine.remove(self.prefix)
+            with suppress(NotFound):
+                self._engine.api.remove_image(self._image)
         self.client.close()
 
 

@@ -114,7 +114,8 @@ class Lab:
             proxy.close()
         if self._guard:
             self._guard.close()
-        self.swarm.remove(self.prefix)
+        with self.swarm.cleaning_up():
+            self.swarm.remove(self.prefix)
         self.vault.unmount(self.mount)
         output = "".join(stream.getvalue() for stream in self._outputs)
         output += "".join(log.read_text(errors="replace") for log in self._logs)

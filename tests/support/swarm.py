@@ -10,6 +10,7 @@ import io
 import json
 import os
 import re
+import subprocess
 import tarfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -19,6 +20,7 @@ from typing import Any
 import docker
 import requests
 
+from bridge.errors import BridgeError
 from tests.support.processes import RARELY_COLLECTED, Server, eventually
 
 Json = dict[str, Any]
@@ -63,6 +65,9 @@ exec "$@"
 By default containerd plans its next collection fifty times as late as the latest one took. At a
 fifth of a millisecond, it checks a hundred times a second whether one is due.
 """
+
+_CRASH_SECONDS = 10
+"""Time from the last answer of an engine that crashes to the end of its namespaces."""
 
 _TRIES = 5
 """Attempts for a command that prints nothing."""
@@ -361,6 +366,11 @@ class Engine:
 
     # --- taking away -----------------------------------------------------------------------------
 
+    @contextmanager
+    def cleaning_up(self) -> Iterator[None]:
+        """Mark the block in which a test removes what it has made."""
+        yield
+
     def remove_service(self, name: str) -> None:
         """Remove a service."""
         self.call("DELETE", f"/services/{name}")
@@ -420,6 +430,9 @@ class PrivateSwarm(Engine):
         self._socket = folder / "docker.sock"
         self._server = self._start()
         super().__init__(f"unix://{self._socket}")
+        self._init_swarm()
+
+    def _init_swarm(self) -> None:
         self.import_busybox()
         self.call(
             "POST",
@@ -505,6 +518,25 @@ class PrivateSwarm(Engine):
         log = self._server.log.read_text(errors="replace")
         panic = re.search(r"^(panic|fatal error):.{,4000}", log, re.MULTILINE | re.DOTALL)
         return f"exit code {self._server.process.returncode}\n{panic[0] if panic else log[-4000:]}"
+
+    @contextmanager
+    def cleaning_up(self) -> Iterator[None]:
+        """End the block without an error if the engine crashes: nothing is left to remove then."""
+        try:
+            yield
+        except (OSError, BridgeError):
+            with suppress(subprocess.TimeoutExpired):
+                self._server.process.wait(_CRASH_SECONDS)
+            if not self.crash():
+                raise
+
+    def start_anew(self) -> None:
+        """Replace an engine that has crashed with an empty one, at the same address."""
+        super().close()
+        self._server.log.unlink()
+        self._server = self._start()
+        self.connect()
+        self._init_swarm()
 
     def kill(self) -> None:
         """Kill the engine with everything in it."""
