@@ -156,6 +156,7 @@ def look_after_leases(
             due = due_of(target, _in_force(target, leased, context.swarm), context)
         of_leases, conditions[name] = tend(target, of_secret, due, context, frozen=frozen)
         of_leases += Decision(wake=losses_forgotten_at(of_secret, context))
+        of_leases += Decision(wake=_forced_times(of_secret, context))
         decisions.append(of_leases.about(name))
         if notice := repeated_losses(of_secret, context):
             decisions.append(Decision(notices=(notice,)))
@@ -238,6 +239,12 @@ def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict
             when = timestamp(generation.hard_end)
             urgent[version.id] = f"the credential of {version.docker_name} expires at {when}"
     return urgent
+
+
+def _forced_times(generations: Iterable[Generation], context: Context) -> tuple[float, ...]:
+    """Return the times to come from which services must leave a valid generation."""
+    times = (forced_from(g, context.rollout.timeout) for g in generations if not g.over)
+    return tuple(at for at in times if at is not None and at > context.now)
 
 
 _REVOCATION_STEPS = frozenset(
