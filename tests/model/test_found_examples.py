@@ -184,3 +184,33 @@ def test_a_newer_version_replaces_a_suspect_whose_try_somebody_has_spoiled():
     model.a_whole_rotation(path="db", kind="first")
     model.edited(name="b", what="env")
     model.teardown()
+
+
+LEASED_SETTINGS = {"everybody": False, "lags": False, "verified": True, "crashes": False}
+
+
+def test_a_reused_result_ends_when_the_lease_of_a_pipeline_is_about_to_expire():
+    """Nothing is due for such a lease at that time, but its hold begins."""
+    model = LeasedModel()
+    times = {"default": 20.0, "longest": 100000.0, "every": 90.0}
+    model.begin(
+        ("pause", "rollback"), (3, 2), in_flight=2, kind="pipeline", **times, **LEASED_SETTINGS
+    )
+    model.time_passes(times=3)
+    model.a_role_changes(name="db", default=60.0, longest=100000.0)
+    model.time_passes(times=5)
+    model.teardown()
+
+
+def test_a_pair_takes_the_other_role_when_a_deploy_names_a_retiring_password():
+    """The role of that password is next in turn, and cannot be rotated while the service has it."""
+    model = LeasedModel()
+    times = {"default": 20.0, "longest": 120.0, "every": None}
+    model.begin(
+        ("rollback", "pause"), (2, 3), in_flight=1, kind="static", **times, **LEASED_SETTINGS
+    )
+    model.rotate(name="db", kind="poison", how="now")
+    model.time_passes(times=4)
+    model.deployed_again(name="a", replicas=3, away=0, same=False)
+    model.deployed_again(name="b", replicas=2, away=1, same=True)
+    model.teardown()

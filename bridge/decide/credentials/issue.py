@@ -132,10 +132,13 @@ def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
 
 
 def _credential_in_use(generations: Sequence[Generation], context: Context) -> Leased | None:
-    """Return the credential that services stay on; a failed one if they have no other."""
+    """Return the credential that services stay on; a failed or retiring one for lack of any."""
     live = [g.mirror for g in generations if g.live]
     kept = [version for version in live if not _is_abandoned(version, context)]
-    used = kept or [version for version in live if version.id in context.swarm.services_by_secret]
+    # A deploy may name a password that is being retired. Its role cannot be rotated then.
+    retiring = [g.mirror for g in generations if g.stage == Stage.RETIRING]
+    in_specs = context.swarm.services_by_secret
+    used = kept or [version for version in (*live, *retiring) if version.id in in_specs]
     return used[0].leased if used else None
 
 
