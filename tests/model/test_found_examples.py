@@ -214,3 +214,17 @@ def test_a_pair_takes_the_other_role_when_a_deploy_names_a_retiring_password():
     model.deployed_again(name="a", replicas=3, away=0, same=False)
     model.deployed_again(name="b", replicas=2, away=1, same=True)
     model.teardown()
+
+
+def test_a_good_password_stays_valid_for_a_service_that_has_yet_to_try_the_next():
+    """I4: a service at 0 gets the new one first, and the other one has no version at that time."""
+    model = LeasedModel()
+    times = {"default": 20.0, "longest": 200.0, "every": None}
+    settings = {**LEASED_SETTINGS, "everybody": True, "crashes": True}
+    model.begin(("pause", "pause"), (3, 3), in_flight=2, kind="static", **times, **settings)
+    model.time_passes_unseen(times=25)
+    model.deployed_again(name="b", replicas=2, away=0, same=False)
+    model.pause(name="")
+    model.trouble_with_a_new_one(name="db", cycles=2, after=4, done=True, killed=False)
+    model.deployed_again(name="a", replicas=0, away=1, same=False)
+    model.teardown()

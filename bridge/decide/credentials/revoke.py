@@ -138,7 +138,7 @@ def _is_obsolete(
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
     # A newer one is good and no operator rolled it back. Or all services of the newer one are
     # scaled to 0: they need no former one, and may stay so for ever.
-    if any(_is_settled(other, swarm) and not rolled_back(other) for other in newer):
+    if any(_is_settled(other, target, swarm) and not rolled_back(other) for other in newer):
         return True
     # An operator may ask to retry a version of a KV path.
     if not target.secret.leased:
@@ -162,8 +162,23 @@ def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) 
     return (version.begun or version.quarantined) and not is_suspect(version)
 
 
-def _is_settled(version: SecretVersion, swarm: SwarmView) -> bool:
-    return bool(version.good) or swarm.is_at_rest(version.id)
+def _is_settled(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
+    """Return whether a generation is good, or no service can try it."""
+    if version.good:
+        return True
+    return swarm.is_at_rest(version.id) and not _awaits_first_version(target, swarm)
+
+
+def _awaits_first_version(target: Target, swarm: SwarmView) -> bool:
+    """Return whether a service with tasks has no version of the secret yet, and will get one."""
+    own = {version.id for version in target.own}
+    for mapping in target.secret.services:
+        service = swarm.service_by_name.get(mapping.service)
+        if service is None or service.stays_held:
+            continue
+        if service.desired_tasks and own.isdisjoint(service.secret_ids):
+            return True
+    return False
 
 
 def _is_replaced(target: Target, swarm: SwarmView) -> bool:
@@ -171,7 +186,7 @@ def _is_replaced(target: Target, swarm: SwarmView) -> bool:
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.id in target.ended or newest.id in target.unproven:
         return False
-    return _is_settled(newest, swarm)
+    return _is_settled(newest, target, swarm)
 
 
 def absent_users(version: SecretVersion, target: Target | None, context: Context) -> frozenset[str]:
