@@ -257,3 +257,45 @@ def test_a_file_that_only_a_migration_takes_reaches_its_alias_and_is_proved_by_t
     lab.swarm.update_service(lab.name("migrate"), as_in_the_stack)
     bridge.wait_for("unused")
     assert lab.status()["db"]["state"] == State.SYNCED
+
+
+def test_the_advice_for_a_job_that_keeps_crashing_ends_the_rotation(lab):
+    lab.secret("db", {"api": {"target": "db"}}, alias=True)
+    lab.settings(rollout={"bake": "1s", "on_finished_job": "scale_to_zero"})
+    lab.service("api", replicas=1)
+    lab.vault.write(lab.mount, "db", password="wrong")
+    lab.sync()
+
+    def deploy_job():
+        file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
+        alias = {"SecretID": lab.swarm.secret(lab.name("db"))["ID"], "SecretName": lab.name("db")}
+        container = {
+            "Image": IMAGE,
+            "Command": ["grep", "-q", "right", "/run/secrets/db"],
+            "Secrets": [{"File": file, **alias}],
+        }
+        restart = {"Condition": "on-failure", "Delay": 10**9}
+        spec = {
+            "Name": lab.name("migrate"),
+            "TaskTemplate": {"ContainerSpec": container, "RestartPolicy": restart},
+            "Mode": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
+        }
+        lab.swarm.call("POST", "/services/create", spec)
+
+    def states():
+        filters = json.dumps({"service": [lab.name("migrate")]})
+        tasks = lab.swarm.call("GET", "/tasks", filters=filters)
+        return [task["Status"]["State"] for task in tasks]
+
+    deploy_job()
+    eventually(lambda: states().count("failed") >= 3)
+    lab.vault.write(lab.mount, "db", password="right")
+    bridge = lab.start()
+    eventually(lambda: "remove it, and deploy it again" in json.dumps(lab.status(code=None)))
+    assert not bridge.lines("unused")
+
+    lab.swarm.remove_service(lab.name("migrate"))
+    bridge.wait_for("unused", docker_secret=lab.name("db_v1"))
+    deploy_job()
+    eventually(lambda: states() == ["complete"])
+    eventually(lambda: lab.status(code=None)["db"]["state"] == State.SYNCED)
