@@ -228,3 +228,27 @@ def test_a_good_password_stays_valid_for_a_service_that_has_yet_to_try_the_next(
     model.trouble_with_a_new_one(name="db", cycles=2, after=4, done=True, killed=False)
     model.deployed_again(name="a", replicas=0, away=1, same=False)
     model.teardown()
+
+
+def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
+    """I17: Swarm has rolled the service back to two dead credentials, and only one is paused."""
+    model = LeasedModel()
+    model.begin(
+        actions=("pause", "rollback"),
+        replicas=(1, 3),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=None,
+        verified=False,
+        kind="static",
+        crashes=False,
+    )
+    model.ill_during_a_rotation(name="b", seconds=10)
+    model.rolled_back_by_hand(name="b")
+    model.pause(name="mq")
+    model.somebody_revokes(name="mq", back=0, custody=False)
+    model.ill_during_a_rotation(name="b", seconds=90)
+    model.teardown()
