@@ -252,3 +252,26 @@ def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
     model.somebody_revokes(name="mq", back=0, custody=False)
     model.ill_during_a_rotation(name="b", seconds=90)
     model.teardown()
+
+
+def test_a_version_stays_blamed_after_its_alias_is_relabelled():
+    """The next version has the same bad value, so the alias keeps its id."""
+    model = Deploys()
+    model.begin(
+        actions=("pause", "continue", "rollback"),
+        replicas=(1, 0, 3),
+        in_flight=3,
+        everybody=True,
+        lags=True,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+    )
+    model.time_passes(times=5)
+    model.configured_anew(name="db", form="json")
+    model.an_image_goes_missing(name="c")
+    model.falls_ill(name="a")
+    model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
+    model.away(times=3)
+    model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
+    model.teardown()

@@ -37,6 +37,7 @@ class Model(Claims, Withdrawals):
     def __init__(self) -> None:
         super().__init__()
         self.baked: set[tuple[str, str]] = set()
+        self._started: set[tuple[str, str]] = set()
 
     def a_plan_is_made(self, world: World, plan: Plan) -> None:
         super().a_plan_is_made(world, plan)
@@ -150,12 +151,16 @@ class Model(Claims, Withdrawals):
             assert usable != version, (version, service_id)
 
     def started(self) -> set[tuple[str, str]]:
-        """Return the ids of each service and version with which a process was started."""
-        return {
+        """Return the ids of each service and version with which a process was started.
+
+        Earlier answers stay true: an alias is only relabelled if the next version has its value.
+        """
+        self._started |= {
             (service_id, version_id)
             for service_id, secret_id in self.swarm.started
             for version_id in self.version_ids([secret_id])
         }
+        return self._started
 
     def nothing_is_blamed_that_never_started(self) -> None:
         """A version is blamed for a failure only if a process was started with it."""
