@@ -5,7 +5,7 @@ import pytest
 from bridge.model.reasons import Reason
 from tests.model.kinds import KindDeploys, Kinds
 from tests.model.test_advice import LeasedAdvised
-from tests.model.test_deploys import Deploys, FileDeploys
+from tests.model.test_deploys import Deploys, FileDeploys, LeasedDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
 from tests.model.test_model import Model
@@ -274,4 +274,34 @@ def test_a_version_stays_blamed_after_its_alias_is_relabelled():
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
     model.away(times=3)
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
+    model.teardown()
+
+
+def test_the_replacement_of_a_revoked_suspect_is_no_retry():
+    """It is the fourth generation of its rotation, and the third never had its try alone."""
+    model = LeasedDeploys()
+    model.begin(
+        actions=("pause", "pause"),
+        replicas=(1, 3),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=90.0,
+        verified=True,
+        kind="dynamic",
+        crashes=True,
+    )
+    model.all_credentials_are_lost(first="mq", gap=2)
+    model.all_credentials_are_lost(first="mq", gap=8)
+    model.time_passes(times=8)
+    model.time_passes(times=7)
+    model.falls_ill(name="b")
+    model.deployed_again(name="a", replicas=0, away=8, same=False)
+    model.somebody_asks_for_a_rotation()
+    model.somebody_keeps_revoking(name="db", times=3, gap=8)
+    model.a_long_time_passes(times=90)
+    model.all_credentials_are_lost(first="db", gap=0)
+    model.a_long_time_passes(times=90)
     model.teardown()

@@ -215,7 +215,7 @@ class LeasedModel(LeasedMachine):
             else:
                 retry = self.what_is_at_stake(newest)
                 shares_an_update = retry.locked_out and issued.keys() - retried  # I17
-                if not shares_an_update:
+                if not (shares_an_update or self.has_lost_its_try(self._newest[name])):
                     self._rotations[name].add(retry)
             self.requested.discard(name)
             self._newest[name] = newest
@@ -237,6 +237,11 @@ class LeasedModel(LeasedMachine):
         if former is None or former.good or name in self.requested:
             return False
         return any(mark.by in FAILURES for mark in former.asides.values())
+
+    def has_lost_its_try(self, version: SecretVersion) -> bool:
+        """Return whether somebody revoked a suspect. It has not failed (I11), but is lost (I17)."""
+        is_suspect = all(mark.by == By.SUSPECT for mark in version.asides.values())
+        return is_suspect and self.credential(version).by == "people"
 
     def what_is_at_stake(self, newest: SecretVersion) -> Try:
         """Return a retry, with the state of the secret's earlier credentials in Vault."""
