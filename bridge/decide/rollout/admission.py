@@ -349,7 +349,7 @@ def _damped_until(binding: Binding, context: Context) -> float | None:
     if binding.lost:
         longest = FIRST_DAMPING  # tasks fail without the file
     elif binding.has_ended:
-        longest = DAMPING_IN_LOCKOUT
+        longest = min(DAMPING_IN_LOCKOUT, context.rollout.timeout)  # as for a new generation
     return sent_times[-1] + backoff_delay(repeats, FIRST_DAMPING, longest)
 
 
