@@ -4,7 +4,7 @@ import pytest
 
 from bridge.model.reasons import Reason
 from tests.model.kinds import KindDeploys, Kinds
-from tests.model.test_advice import LeasedAdvised
+from tests.model.test_advice import Advised, LeasedAdvised
 from tests.model.test_deploys import Deploys, FileDeploys, LeasedDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
@@ -304,4 +304,19 @@ def test_the_replacement_of_a_revoked_suspect_is_no_retry():
     model.a_long_time_passes(times=90)
     model.all_credentials_are_lost(first="db", gap=0)
     model.a_long_time_passes(times=90)
+    model.teardown()
+
+
+def test_a_deleted_version_that_an_operator_chose_can_be_approved():
+    """Services that were deployed anew get it in waves, and `status` advises `--all-waves`."""
+    model = Advised()
+    settings = {"in_flight": 2, "everybody": False, "lags": True, "keep": 1, "verified": True}
+    model.begin(("rollback", "rollback", "continue"), (1, 2, 0), waves=(("b",),), **settings)
+    model.edited(name="b", what="scale")
+    model.a_rotation_that_cannot_be_started(name="c", times=1)
+    model.gone(path="db", again=False)
+    model.rolled_back_by_hand(name="b")
+    model.all_deployed_again_after_a_rollback(path="db", replicas=3, same=False)
+    model.time_passes(times=4, choice=6)
+    assert model.advice_taken == ["approve db --all-waves"]
     model.teardown()

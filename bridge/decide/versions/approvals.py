@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from bridge.decide.versions.withheld import effective_deletion
 from bridge.model.stored.requests import NEXT_GENERATION, Approval, Do
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -26,7 +27,7 @@ def approval_for(
     rotation = swarm.wish_to(Do.ROTATE, newest.secret)
     if terms.outside_windows and rotation and versions[0].identity.version <= (rotation.to or 0):
         return for_next_generation(terms, versions)
-    if newest.deletion or _has_no_use(terms, newest, versions, swarm):
+    if effective_deletion(newest, newest.deletion) or _has_no_use(terms, newest, versions, swarm):
         return None
     if newest.begun and not (terms.all_waves or terms.outside_windows):
         return None  # ``limits`` stop no rollout half-way
