@@ -72,9 +72,6 @@ def test_paused_update_keeps_healthy_old_tasks(side: SwarmSide) -> None:
     """Slots that began are finished: the failed one keeps crashing, and maybe one more."""
     service = _bad_roll(side, "pause", 4)
     side.until_state(service, "paused")
-    # The updater may have begun a slot whose task is not listed yet. It ignores a no-op write until
-    # that slot is done.
-    side.pass_by()
     assert side.spec(service) == ("bad",)
     assert side.previous(service) == ("good",)
     side.until(lambda: _has_settled(side, service))
@@ -171,6 +168,9 @@ def test_any_write_resumes_a_paused_update(side: SwarmSide) -> None:
     """Even a no-op write does; the update then fails and pauses again."""
     service = _bad_roll(side, "pause", 4)
     side.until_state(service, "paused")
+    # The updater may have begun a slot whose task is not listed yet. It ignores a no-op write until
+    # that slot is done.
+    side.pass_by()
     side.until(lambda: _has_settled(side, service))
     started = side.client.service(service)["UpdateStatus"]["StartedAt"]
     side.edit(service, lambda _: None)
