@@ -23,7 +23,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines chaos bench docs docs-picture docs-site lock image clean
+.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -130,11 +130,13 @@ acceptance: backends recipe-tools ## Run all tests in their long form
 	$(BIN)/python -m pytest -m alone
 	$(PYTEST) -m "not alone" --timeout 1800
 
-HASHICORP := .hashicorp/bin/vault
+# VAULT_VERSION: one that conda-forge has, such as 1.19.0; else its newest.
+VAULT_VERSION :=
+HASHICORP := $(if $(VAULT_VERSION),build/vault-$(VAULT_VERSION),.hashicorp)/bin/vault
 $(HASHICORP):
 	@command -v micromamba >/dev/null || { echo "Install micromamba, or name a server's program: BRIDGE_TEST_VAULT=..." >&2; exit 1; }
-	@echo "Downloading HashiCorp Vault ..."
-	@micromamba create --quiet --yes --prefix $(CURDIR)/.hashicorp --channel conda-forge vault >/dev/null
+	@echo "Downloading HashiCorp Vault $(VAULT_VERSION) ..."
+	@micromamba create --quiet --yes --prefix $(abspath $(@D)/..) --channel conda-forge vault$(addprefix ==,$(VAULT_VERSION)) >/dev/null
 
 TOFU := build/tofu/bin/tofu
 $(TOFU):
@@ -145,8 +147,9 @@ $(TOFU):
 recipe-tools: $(STAMP) $(MOTO)/.installed $(if $(shell command -v micromamba),$(HASHICORP) $(TOFU))
 
 ON_VAULT ?= tests/backends tests/contract tests/integration tests/cli
-test-vault: export BRIDGE_TEST_VAULT ?= $(CURDIR)/$(HASHICORP)
-test-vault: $(STAMP) $(if $(BRIDGE_TEST_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server
+OWN_VAULT := $(if $(VAULT_VERSION),,$(BRIDGE_TEST_VAULT))
+test-vault: export BRIDGE_TEST_VAULT := $(or $(OWN_VAULT),$(CURDIR)/$(HASHICORP))
+test-vault: $(STAMP) $(if $(OWN_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server: the newest, or VAULT_VERSION
 	$$BRIDGE_TEST_VAULT version
 	$(PYTEST) $(ON_VAULT)
 
@@ -159,6 +162,10 @@ test-python: $(STAMP) $(HASHICORP) ## Run TLS, templates and a rotation under Py
 test-engines: $(STAMP) ## Check rolls, aliases and image pins on the newest engines in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py
 	$(BIN)/python -m pytest -m engines tests/integration/test_deploy_loop.py tests/docs/test_hosts_page.py
+
+test-machines: $(PIP_STAMP) ## Rotate through the routing mesh of two emulated machines, and pull their plugs; needs all processors
+	@sh tests/support/packages.sh machines
+	$(BIN)/python -m tests.machines
 
 SEED ?= 1
 DURATION ?= 900

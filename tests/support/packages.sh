@@ -37,6 +37,12 @@ if [ "${1:-}" = backends ]; then
 	need nginx nginx-light
 	need javac default-jdk-headless
 fi
+if [ "${1:-}" = machines ]; then
+	need qemu-system-x86_64 qemu-system-x86
+	need depmod kmod
+	need cpio cpio
+	need mkfs.ext4 e2fsprogs
+fi
 [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || missing="$missing busybox-static"
 "${PYTHON:-python3}" -c 'import ensurepip, venv' 2>/dev/null || missing="$missing python3-venv"
 [ -n "$missing" ] || exit 0
