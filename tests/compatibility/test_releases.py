@@ -42,7 +42,7 @@ def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_databas
     assert sorted(released("json-keys.txt") - keys) == []
 
 
-@pytest.mark.parametrize("release", ["bc1d07f", "522fd98", "bbce4c0", "70793cf3"])
+@pytest.mark.parametrize("release", ["bc1d07f", "522fd98", "bbce4c0", "70793cf3", "fa833ea9"])
 def test_labels_and_state_config_open_whole(release):
     view = view_of(RELEASES / release)
     assert view.unread == ()
@@ -58,7 +58,7 @@ def test_labels_and_state_config_open_whole(release):
     assert "retry" in now["wishes"]
 
 
-@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3"])
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9"])
 def test_labels_of_layout_2_keep_their_meaning(release):
     view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-login")
@@ -80,8 +80,9 @@ def test_labels_of_layout_2_keep_their_meaning(release):
     assert credential.lease_role == credential.identity.source
 
 
-def test_aliases_of_layout_3_keep_their_meaning():
-    view = view_of(RELEASES / "70793cf3")
+@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9"])
+def test_aliases_of_layout_3_keep_their_meaning(release):
+    view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-named")
     aliases = view.aliases_of("shop-bridge", "shop-named")
     assert {(alias.name, alias.file, alias.version_id) for alias in aliases} == {
@@ -94,11 +95,12 @@ def test_aliases_of_layout_3_keep_their_meaning():
     assert first.unused
 
 
-def test_the_position_of_the_requests_in_vault_opens_whole():
+@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9"])
+def test_the_position_of_the_requests_in_vault_opens_whole(release):
     """A position that is not understood counts as none, and later requests would be skipped."""
-    stored = json.loads((RELEASES / "70793cf3/swarm.json").read_text())
+    stored = json.loads((RELEASES / release / "swarm.json").read_text())
     label = json.loads(stored["config"]["Spec"]["Labels"]["vault-bridge.vault-requests"])
-    log = view_of(RELEASES / "70793cf3").vault_requests
+    log = view_of(RELEASES / release).vault_requests
     assert [(answer.version, answer.result) for answer in log.answers] == [
         (1, "done"),
         (2, "refused"),
@@ -107,7 +109,7 @@ def test_the_position_of_the_requests_in_vault_opens_whole():
     assert set(leaves(label)) - set(leaves(json.loads(log.write()))) == set()
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3"])
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9"])
 def test_the_evidence_verifies_with_all_its_records(lab, release):
     file = RELEASES / release / "audit.jsonl"
     lab.settings(instance="shop-bridge")
@@ -115,7 +117,7 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
     assert shown["records"] == [json.loads(line) for line in file.read_text().splitlines()]
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3"])
+@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9"])
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
@@ -128,7 +130,7 @@ def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
     )
 
 
-@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3"])
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9"])
 def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased(release):
     folder = RELEASES / release
     plan = json.loads((folder / "plan.json").read_text())

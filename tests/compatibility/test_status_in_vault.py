@@ -98,9 +98,10 @@ def test_a_stopped_release_confirms_nothing():
         assert [verdict.result for verdict in verdicts.values()] == ["away"]
 
 
-def test_list_prints_from_the_pages_what_the_release_printed(lab):
+@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9"])
+def test_list_prints_from_the_pages_what_the_release_printed(lab, release):
     """The secrets' own documents are left out, so that only the pages can supply the rows."""
-    recorded = RECORDS["70793cf3"]
+    recorded = RECORDS[release]
     for path, data in recorded["documents"].items():
         if not path.startswith(SECRETS):
             place = f"{lab.mount}/data/bridge-status/shop-bridge/{path}"
