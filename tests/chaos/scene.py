@@ -216,7 +216,6 @@ class Scene:
         document = {
             "services": {name: self._service(name) for name in services},
             "secrets": {secret: {"external": True, "name": name} for secret, name in names.items()},
-            "networks": {"host": {"external": True, "name": "host"}},
         }
         deployer = Deployer(self.lab, stack, document)
         return None if deployer.deploy() else deployer.failures[-1][1].strip()
@@ -240,7 +239,6 @@ class Scene:
             "command": [sys.executable, "-B", "-m", client.__name__, *arguments],
             "environment": {"TASK": "{{.Task.ID}}", "RELEASE": str(self._releases[name])},
             "volumes": [*volumes, f"{ROOT / 'tests'}:/tests:ro", f"{self.runs}:{client.RUNS}"],
-            "networks": ["host"],
             "secrets": [{"source": s, "target": f"{client.FOLDER}/{s}"} for s in service.secrets],
             "healthcheck": {
                 "test": HEALTH["Test"],

@@ -38,12 +38,13 @@ SECONDS = 60
 _COMMAND = """\
 trap "exit 0" TERM
 grep -q poison /run/secrets/pw && exit 3
+grep -q fatal /run/secrets/pw && { sleep 1 & wait; exit 255; }
 [ "$SLOT" = 1 ] && grep -q first /run/secrets/pw && exit 3
 grep -q late /run/secrets/pw && { sleep 3 & wait; exit 3; }
 grep -q hasty /run/secrets/pw && { sleep 2 & wait; exit 0; }
 sleep 9999 & wait
 """
-"""Exits as the tasks of the fake do: on the contents POISON, FIRST, LATE and HASTY."""
+"""Exits as the tasks of the fake do: on the contents POISON, FATAL, FIRST, LATE and HASTY."""
 
 
 class SwarmSide(ABC):
@@ -113,6 +114,14 @@ class SwarmSide(ABC):
     def label(self, service: str, value: str) -> None:
         """Write a label of a service."""
         self.edit(service, lambda spec: spec["Labels"].update(note=value))
+
+    def connect(self, service: str) -> None:
+        """Put a service on a new overlay network, as a stack's default one."""
+        networks = [{"Target": self._create_network()}]
+        self.edit(service, lambda spec: spec["TaskTemplate"].update(Networks=networks))
+
+    @abstractmethod
+    def _create_network(self) -> str: ...
 
     @abstractmethod
     def roll_back(self, service: str) -> None:
@@ -267,6 +276,9 @@ class InMemory(SwarmSide):
         for _ in range(4):
             self.fake.tick()
 
+    def _create_network(self) -> str:
+        return self.name("default")
+
     def roll_back(self, service: str) -> None:
         self.fake.roll_back(service)
 
@@ -346,6 +358,10 @@ class RealSwarm(SwarmSide):
         self.roll(service, f"{clock}-v2")
         self.until_state(service, "completed")
 
+    def _create_network(self) -> str:
+        network = {"Name": self.name("default"), "Driver": "overlay"}
+        return str(self._engine.call("POST", "/networks/create", network)["Id"])
+
     def roll_back(self, service: str) -> None:
         raw = self.client.service(service)
         params = {"version": raw["Version"]["Index"], "rollback": "previous"}
@@ -412,6 +428,7 @@ class RealSwarm(SwarmSide):
             self._restore.close()
             self.room()
             self._engine.remove(self.prefix)
+            eventually(lambda: self._engine.remove_networks(self.prefix))
             with suppress(NotFound):
                 self._engine.api.remove_image(self._image)
         self.client.close()

@@ -282,3 +282,36 @@ def test_docker_service_rollback_counts_as_an_operators_decision(lab: Lab) -> No
     newer = lab.rotate("pw")
     lab.cli("sync")
     assert lab.swarm.read(lab.name("api"), "pw") == [newer, newer]
+
+
+@pytest.mark.parametrize(
+    "action", ["rollback", pytest.param("pause", marks=pytest.mark.acceptance)]
+)
+def test_exit_code_255_on_an_overlay_network_is_a_crash(lab: Lab, action: str) -> None:
+    """Each crash rewrites the node, which a reboot does too."""
+    network = lab.name("default")
+    lab.swarm.call("POST", "/networks/create", {"Name": network, "Driver": "overlay"})
+    lab.settings(rollout={"bake": "4s", "timeout": "2m"})
+    lab.secret("pw", {"api": {"target": "pw"}})
+    lab.rotate("pw")
+    lab.sync()
+    lab.service(
+        "api",
+        replicas=1,
+        command=["sh", "-c", f"grep -q poison /run/secrets/pw && exit 255; {SLEEP}"],
+        secrets=[(lab.name("pw_v1"), "pw")],
+        update={"FailureAction": action, "Order": "stop-first"},
+        networks=[network],
+    )
+    try:
+        lab.sync()
+        bridge = lab.start()
+        lab.vault.write(lab.mount, "pw", password="poison")
+        eventually(lambda: bridge.lines("set_aside") or len(bridge.lines("rolling")) > 1)
+        bridge.wait_for("set_aside", seconds=1)
+        eventually(lambda: lab.status(code=None)["pw"]["running_version"] == 1)
+        assert len(bridge.lines("rolling")) == 1
+        assert not bridge.lines("updater_woken")
+    finally:
+        lab.swarm.remove(lab.prefix)
+        eventually(lambda: lab.swarm.remove_networks(lab.prefix))

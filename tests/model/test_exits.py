@@ -12,7 +12,7 @@ from tests.model.machine import NAMES
 from tests.model.runs import in_batches, run_batch, step
 from tests.model.test_deploys import Deploys
 from tests.model.test_model import Model
-from tests.support.fakes import DUD, HASTY, LATE, POISON
+from tests.support.fakes import DUD, FATAL, HASTY, LATE, POISON
 
 RUN = 8
 """Seconds after which a worker exits; its bake is longer."""
@@ -180,3 +180,18 @@ def test_a_drained_node_without_task_history_blames_nothing():
     model.time_passes(6)
     model.a_node_is_drained("n2")
     assert succeeds_within(model, 40)
+
+
+@pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
+def test_exit_code_255_on_an_overlay_network_fails_a_version(action):
+    """Each crash rewrites the node, which a reboot does too."""
+    model = at_rest(action, replicas=1)
+    for name, service_id in model.ids.items():
+        networks = [{"Target": name}]
+        model.swarm.edit(
+            service_id, lambda spec, n=networks: spec["TaskTemplate"].update(Networks=n)
+        )
+    model.cycles_come_to_rest()
+    model.rotate("db", FATAL)
+    model.time_passes(12)
+    assert blame_of(model) == By.FAILURE

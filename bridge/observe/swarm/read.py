@@ -28,6 +28,7 @@ from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import fingerprint, frame_of, setup_of, surroundings_of
+from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import STACK, Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.text.masking import mask_engine_text
@@ -49,9 +50,6 @@ _NANO = 1_000_000_000
 _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
 _MOST_READS = 3
-_LOST_CONTAINER = "task: non-zero exit (255)"
-_REPORTED_WITHIN = 30.0
-"""Seconds after its registration within which a node reports the tasks that it has lost."""
 _WANTED_STATES = frozenset(("ready", "running"))
 
 Json = Mapping[str, Any]
@@ -113,7 +111,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     tasks, unread_tasks = _parse_each("task", raw_tasks, lambda raw: _task(raw, down, node_ids))
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
     nodes_written = dict(_parse_each("node", raw_nodes, _node_written)[0])
-    tasks = _with_reboots(tasks, nodes_written)
+    tasks = _with_reboots(tasks, rebooted_ids(tasks))
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
@@ -149,8 +147,8 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
     Returns:
         None if a full read is needed: a service is gone, but its tasks may still run; an object
             is older than before, so the swarm was restored or this manager lags; or something is
-            not understood. So it is, too, if a node has changed, or if a spec names a Docker secret
-            whose creation was missed.
+            not understood. So it is, too, if a node has changed or may have rebooted, or if a spec
+            names a Docker secret whose creation was missed.
 
     Raises:
         SwarmError: The swarm gives no usable answer, or refuses requests for single objects.
@@ -204,11 +202,20 @@ def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> 
     if after.keys() != set(ids) or _has_older_index(after, observation.indexes):
         return None
     tasks = [_task(raw, observation.down, observation.known) for raw in raw_tasks]
-    tasks = _with_reboots(tasks, observation.nodes_written)
+    judged = _lost_containers(observation.view, ids)
+    if any(may_be_rebooted(task) and task.id not in judged for task in tasks):
+        return None  # only the other tasks of its node show whether it has crashed
+    tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
     services = [service and _with_torn(service, after) for service in map(_service, raws)]
     services = _with_nodes_counted(services, tasks)
     view = _with_services(observation.view, ids, _with_completed(services, tasks), tasks)
     return replace(observation, view=view, indexes={**observation.indexes, **after})
+
+
+def _lost_containers(view: SwarmView, service_ids: Iterable[str]) -> dict[str, Task]:
+    """Return the tasks of some services that may have ended with their machine, by id."""
+    tasks = (task for id_ in service_ids for task in view.tasks_by_service.get(id_, ()))
+    return {task.id: task for task in tasks if may_be_rebooted(task)}
 
 
 def _refresh_secrets(
@@ -352,20 +359,8 @@ def _node_written(raw: Json) -> tuple[str, float]:
     return _text(raw["ID"]), _seconds(raw.get("UpdatedAt"))
 
 
-def _with_reboots(tasks: Iterable[Task], nodes_written: Mapping[str, float]) -> list[Task]:
-    """Mark the tasks that ended with their machine.
-
-    An engine that starts reports the containers that it has lost with exit code 255. A process may
-    exit with that code too, so the node must have registered since, which rewrites it. A crash loop
-    goes on after that, and its later tasks count.
-    """
-    marked = []
-    for task in tasks:
-        written = nodes_written.get(task.node, 0.0)
-        spans_write = task.created < written and task.written < written + _REPORTED_WITHIN
-        rebooted = spans_write and task.error == _LOST_CONTAINER
-        marked.append(replace(task, rebooted=True) if rebooted else task)
-    return marked
+def _with_reboots(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
+    return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
 
 
 def _secret(raw: Json, instance: str) -> DockerSecret:

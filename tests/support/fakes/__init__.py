@@ -3,7 +3,7 @@
 ``tests/contract`` runs the same tests over these and over the real servers.
 """
 
-from tests.support.fakes.cluster import DUD, FIRST, HASTY, LATE, POISON
+from tests.support.fakes.cluster import DUD, FATAL, FIRST, HASTY, LATE, POISON
 from tests.support.fakes.engine import FakeEngine
 from tests.support.fakes.leases import FakeLeases
 from tests.support.fakes.store import Clock, Json
@@ -12,6 +12,7 @@ from tests.support.fakes.vault import FakeVault, NoFolders
 
 __all__ = [
     "DUD",
+    "FATAL",
     "FIRST",
     "HASTY",
     "LATE",

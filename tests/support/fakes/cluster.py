@@ -11,11 +11,13 @@ DUD = "dud"
 LATE = "late"
 FIRST = "first"
 HASTY = "hasty"
+FATAL = "fatal"
 """Contents on which tasks fail.
 
 ``POISON``: at once. ``DUD``: before they are seen to run, as the engine can miss a short life.
 ``LATE``: after three seconds. ``FIRST``: at once, in slot 1 only.
 ``HASTY``: after two seconds, with exit code 0.
+``FATAL``: at once, with the exit code 255 that the tasks of a rebooted node have too.
 """
 
 SLOW_START = 5.0
@@ -26,6 +28,7 @@ _LATE_AGE = 3.0
 _HASTY_AGE = 2.0
 
 EXIT = "task: non-zero exit (3)"
+_FATAL_EXIT = "task: non-zero exit (255)"
 _GONE = "starting container failed: unable to get secret from secret store: secret {} not found"
 _OWNER = 'starting container failed: strconv.Atoi: parsing "{}": invalid syntax'
 
@@ -66,6 +69,7 @@ class Cluster:
         self._since: dict[str, float] = {}
         self._run_lengths: dict[str, float] = {}
         self._secrets_on_nodes: set[tuple[str, str]] = set()
+        self._networks_on_nodes: set[tuple[str, str]] = set()
 
     # --- what the orchestrator does --------------------------------------------------------------
 
@@ -81,6 +85,7 @@ class Cluster:
         }
         self.tasks.append(task)
         self._place(task)
+        self._attach_networks()
         return task
 
     def find(self, task_id: str) -> Json | None:
@@ -122,7 +127,20 @@ class Cluster:
         for task in self.tasks:
             if not ended(task) and not self.is_down(task):
                 self._advance(task)
+        self._attach_networks()
         self.forget()
+
+    def _attach_networks(self) -> None:
+        """Rewrite each node where an overlay network has got its first task, or lost its last."""
+        attached = {
+            (task["NodeID"], network["Target"])
+            for task in self.tasks
+            for network in task["Spec"].get("Networks", ())
+            if "NodeID" in task and not ended(task)
+        }
+        for node_id, _ in attached ^ self._networks_on_nodes:
+            self._store.touch(self.nodes[node_id])
+        self._networks_on_nodes = attached
 
     def run(self, task: Json) -> None:
         """Let a task run."""
@@ -141,7 +159,9 @@ class Cluster:
         elif state != "running" and self._name(task) in self.imageless:
             self._set_status(task, "rejected", "No such image: i")
         elif state == "running":
-            if self._fails(task):
+            if FATAL in self._contents(task):
+                self._set_status(task, "failed", _FATAL_EXIT)
+            elif self._fails(task):
                 self._set_status(task, "failed", EXIT)
             elif self._completes(task):
                 self._set_status(task, "complete")
@@ -179,9 +199,12 @@ class Cluster:
         service = self._store.services.get(task["ServiceID"])
         return str(service["Spec"]["Name"]) if service else ""
 
+    def _contents(self, task: Json) -> set[str]:
+        return {self._store.data[ref["SecretID"]].decode() for ref in secrets_of(task["Spec"])}
+
     def _fails(self, task: Json) -> bool:
         age = self._clock() - self._since[task["ID"]]
-        held = {self._store.data[r["SecretID"]].decode() for r in secrets_of(task["Spec"])}
+        held = self._contents(task)
         service = self._store.services.get(task["ServiceID"])
         ill = service is not None and service["Spec"]["Name"] in self.sick and age <= 1
         bad = POISON in held or (FIRST in held and task["Slot"] == 1) or bool(held & self.rejected)
@@ -189,8 +212,7 @@ class Cluster:
 
     def _completes(self, task: Json) -> bool:
         age = self._clock() - self._since[task["ID"]]
-        held = {self._store.data[r["SecretID"]].decode() for r in secrets_of(task["Spec"])}
-        if HASTY in held and age >= _HASTY_AGE:
+        if HASTY in self._contents(task) and age >= _HASTY_AGE:
             return True
         return age >= self._run_lengths.get(task["ID"], self.workers.get(self._name(task), inf))
 

@@ -1,31 +1,35 @@
-"""Exit code 255 means a lost machine only if the node has registered since."""
+"""Whether a task ended with its machine is decided in a full read."""
 
 from __future__ import annotations
 
 from typing import cast
 
-import pytest
-
 from bridge.model.text.times import timestamp
-from bridge.observe.swarm.read import see_swarm
+from bridge.observe.swarm.cache import Again
+from bridge.observe.swarm.read import see_again, see_swarm
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 
 
-@pytest.mark.parametrize(
-    ("code", "registered", "failed"),
-    [(255, 100, False), (255, 500, False), (255, 50, True), (255, -5, True), (3, 100, True)],
-    ids=["reboot", "registered again", "ran on", "created later", "another code"],
-)
-def test_a_task_that_ran_from_0_to_100(monkeypatch, code, registered, failed):
+def test_a_partial_read_keeps_a_reboot_and_leaves_a_new_exit_to_a_full_read(monkeypatch):
     clock = Clock()
-    swarm = FakeSwarm(clock)
-    swarm.deploy("api", 1, "pause")
-    (task,), (node,) = swarm.tasks(), swarm.nodes()
+    fake = FakeSwarm(clock)
+    swarm = cast("Swarm", fake)
+    service = fake.deploy("api", 1, "pause")
+    refresh = Again(services=frozenset([service]))
+    before = see_swarm(swarm, "default", clock())
+
+    (task,) = fake.tasks()
+    successor = {**task, "ID": "next", "CreatedAt": timestamp(clock() + 20)}
     task["UpdatedAt"] = timestamp(clock() + 100)
-    task["Status"] |= {"State": "failed", "Err": f"task: non-zero exit ({code})"}
-    node["UpdatedAt"] = timestamp(clock() + registered)
-    monkeypatch.setattr(swarm, "tasks", lambda: [task])
-    monkeypatch.setattr(swarm, "nodes", lambda: [node])
-    (read,) = see_swarm(cast("Swarm", swarm), "default", clock()).view.tasks
-    assert read.failed == failed
+    task["Status"] = {
+        "State": "failed",
+        "Err": "task: non-zero exit (255)",
+        "Timestamp": task["UpdatedAt"],
+    }
+    monkeypatch.setattr(fake, "tasks", lambda _services=(): [task, successor])
+    assert see_again(swarm, before, refresh, "default") is None
+
+    after = see_swarm(swarm, "default", clock())
+    for observation in (after, see_again(swarm, after, refresh, "default")):
+        assert [task.rebooted for task in observation.view.tasks] == [True, False]

@@ -1,0 +1,106 @@
+"""Tells the tasks that ended with their machine from those whose process exited with 255.
+
+An engine that starts after a power cut reports each container that it has lost with exit code 255.
+PHP has that code after a fatal error, and the two tasks look alike. The node does not help: Swarm
+rewrites it when it registers again, but also whenever it joins or leaves an overlay network.
+
+So the evidence must come from other tasks, and a crash must not be able to produce it. A task was
+lost with its machine if
+
+1. Swarm had replaced it well before it ended, as Swarm does on a node that is down; or
+2. no other task of its node has survived it, and at that time the node either connected again or
+   lost a task that had been up for long on other secrets.
+
+Each sign excuses only the tasks of one moment, so a crash loop outlasts it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import pairwise
+from operator import attrgetter
+
+from bridge.model.swarm.service import Task
+
+_LOST_CONTAINER = "task: non-zero exit (255)"
+
+_AT_ONCE = 3.0
+"""Seconds within which a node notices all the containers that it has lost."""
+
+_REPLACED_BEFORE = 10.0
+"""Seconds by which the successor of a crashed task never precedes the report of the crash."""
+
+_REPORTED_WITHIN = 30.0
+"""Seconds within which a node that connects reports all its tasks."""
+
+_UP_FOR_LONG = 60.0
+"""Seconds that no task of a crash loop lasts."""
+
+
+def may_be_rebooted(task: Task) -> bool:
+    """Return whether a task ended in the way that the tasks of a lost machine do."""
+    return task.error == _LOST_CONTAINER
+
+
+def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
+    """Return the ids of the tasks that ended with their machine.
+
+    Args:
+        tasks: All tasks of the swarm.
+    """
+    candidates = [task for task in tasks if may_be_rebooted(task)]
+    if not candidates:
+        return frozenset()
+    successors = _successors(tasks)
+    by_node: defaultdict[str, list[Task]] = defaultdict(list)
+    for task in tasks:
+        by_node[task.node].append(task)
+    return frozenset(
+        task.id for task in candidates if _was_rebooted(task, successors, by_node[task.node])
+    )
+
+
+def _successors(tasks: Iterable[Task]) -> dict[str, Task]:
+    """Return the next task of each task's slot, by the id of the former."""
+    slots: defaultdict[tuple[str, tuple[int, str]], list[Task]] = defaultdict(list)
+    for task in sorted(tasks, key=attrgetter("created")):
+        slots[task.service_id, task.place].append(task)
+    return {task.id: after for slot in slots.values() for task, after in pairwise(slot)}
+
+
+def _was_rebooted(task: Task, successors: Mapping[str, Task], neighbours: Sequence[Task]) -> bool:
+    """Return whether there is a sign of a reboot; ``neighbours`` are the tasks of its node."""
+    # ``seen`` is by the node's clock, which may be wrong, and a reconnect moves ``written`` on.
+    ended_at = min(task.seen, task.written)
+    if successor := successors.get(task.id):
+        is_restart = successor.secret_ids == task.secret_ids  # an update may overlap with it too
+        if is_restart and successor.created + _REPLACED_BEFORE < ended_at:
+            return True
+        ended_at = max(ended_at, successor.created)
+
+    if any(other.running and other.seen < task.seen - _AT_ONCE for other in neighbours):
+        return False
+    return any(
+        _shows_reconnect(other, task, ended_at) or _fell_with(other, task) for other in neighbours
+    )
+
+
+def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
+    """Return whether a task that had ended earlier was reported again when this one ended.
+
+    A node that connects reports all its tasks, and the swarm leader rewrites them.
+    """
+    if other.live or other.written < task.created:
+        return False
+    # Both delays span the same two clocks, so their difference does not depend on either.
+    was_rewritten = (other.written - other.seen) - (task.written - task.seen) > _AT_ONCE
+    return was_rewritten and abs(other.written - ended_at) < _REPORTED_WITHIN
+
+
+def _fell_with(other: Task, task: Task) -> bool:
+    """Return whether a task that was long up on other secrets was lost at the same time."""
+    if not may_be_rebooted(other) or other.secret_ids == task.secret_ids:
+        return False
+    lifetime = min(other.seen, other.written) - other.created
+    return abs(other.seen - task.seen) <= _AT_ONCE and lifetime >= _UP_FOR_LONG
