@@ -215,11 +215,11 @@ class Vault(Model):
     """Where Vault is and how to log in."""
 
     address: VaultAddress
-    """`http(s)://host:port` without a path, or `unix:///path`; or `$VAULT_ADDR`, else
-    `$VAULT_AGENT_ADDR`."""
+    """`http(s)://host:port`, with a path prefix if a reverse proxy needs one, or `unix:///path`;
+    or `$VAULT_ADDR`, else `$VAULT_AGENT_ADDR`."""
     ui_address: Address | None = None
-    """Address of Vault's web UI, such as `https://vault.example.net`. If it is set, the status page
-    links to it.
+    """Address of Vault's web UI, such as `https://vault.example.net`, with any path prefix but
+    without `/ui`. If it is set, the status page links to it.
     """
     namespace: VaultPath | None = None
     """Vault namespace for the login and for all paths; or `$VAULT_NAMESPACE`."""

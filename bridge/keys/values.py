@@ -169,9 +169,20 @@ def _url_error(example: str, why: str = "") -> ValueError:
 def _address(value: str) -> str:
     address, example = value.strip().rstrip("/"), "https://vault.example.net:8200"
     parts = _url(address, example, _HTTP, "since `vault.auth` has the login")
-    if parts.path or parts.query or parts.fragment:
-        raise _url_error(example, "leave out the path, which the bridge adds by itself")
+    if own_path := _VAULTS_OWN_PATH.search(parts.path):
+        why = f"leave out the path from `/{own_path[1]}` on, which the bridge adds by itself"
+        raise _url_error(example, why)
+    if "?" in address or "#" in address:
+        raise _url_error(example, "leave out the `?` or `#`, and all that follows it")
+    if parts.path and not _PATH_PREFIX.fullmatch(parts.path):
+        raise _url_error(f"{example}/vault", "a path prefix has no space, `//` or `..`")
     return address
+
+
+_VAULTS_OWN_PATH = re.compile(r"/(ui(?=/|$)|v1(?=$|/(?:sys|auth|secret)$|/[^/]+/))")
+"""A pasted URL of Vault's UI or API. A gateway's prefix such as ``/api/v1/vault`` is neither."""
+
+_PATH_PREFIX = re.compile(r"(/(?!\.\.?(/|$))[^/\s]+)+")
 
 
 def _vault_address(value: str) -> str:

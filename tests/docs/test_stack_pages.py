@@ -6,7 +6,7 @@ import json
 import re
 import shutil
 import tempfile
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -20,6 +20,7 @@ from tests.support.images import docker, import_bridge, import_haproxy
 from tests.support.log_lines import log_lines
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm
+from tests.support.prefix import ReverseProxy
 from tests.support.processes import eventually
 from tests.support.relay import Relay
 from tests.support.swarm import PrivateSwarm
@@ -60,6 +61,20 @@ class Site:
     def set_up(self, options=""):
         self.init(options)
         self.deploy_and_rotate()
+
+    @contextmanager
+    def reverse_proxy(self, prefix):
+        """Serve Vault below a path prefix, with TLS, and point the operator's shell there."""
+        files = self.authority.issue("gateway", PrivateSwarm.ADDRESS)
+        proxy = ReverseProxy(
+            self.folder / "gateway", self.vault, prefix, files, self.authority.file
+        )
+        with closing(proxy):
+            relay = Relay(self.nodes.namespace("m1"), PrivateSwarm.ADDRESS, proxy.port)
+            address = f"https://{PrivateSwarm.ADDRESS}:{proxy.port}{prefix}/"
+            self.manager.environ["VAULT_ADDR"] = address
+            with closing(relay):
+                yield
 
     def add_haproxy(self):
         for node in self.nodes.names:
@@ -298,6 +313,15 @@ def test_a_secret_of_a_tree_is_adopted_as_advised(site):
     site.init()
     site.sh("vault-bridge deploy --yes")
     site.adopt_into_a_tree()
+
+
+@pytest.mark.acceptance
+def test_set_up_with_vault_below_a_path_prefix(site):
+    site = site(1)
+    with site.reverse_proxy("/vault"):
+        site.set_up()
+        assert "db_password" in site.sh("vault-bridge list")
+        assert "No errors and no warnings" in site.sh("vault-bridge check")
 
 
 @pytest.mark.acceptance

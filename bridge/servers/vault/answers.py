@@ -52,6 +52,7 @@ class HttpError(Exception):
 
     Args:
         sent: Body of the request; Vault may quote its credentials, lease id or accessor.
+        prefix: The path of Vault's address, which may contain ``/v1/`` too.
 
     Attributes:
         place: The API path.
@@ -65,10 +66,12 @@ class HttpError(Exception):
         login_hint: After a 403: how to get a token with a further policy, if the bridge cannot.
     """
 
-    def __init__(self, answer: requests.Response, body: Any, sent: Json | None = None) -> None:
+    def __init__(
+        self, answer: requests.Response, body: Any, sent: Json | None = None, *, prefix: str = ""
+    ) -> None:
         super().__init__(str(answer.status_code))
         self.status = answer.status_code
-        self.place = unquote(answer.url.partition("/v1/")[2])
+        self.place = unquote(answer.url).partition(f"{unquote(prefix)}/v1/")[2]
         self.forbidden = self.status == HTTPStatus.FORBIDDEN
         self.not_found = self.status == HTTPStatus.NOT_FOUND
         if self.not_found and answer.request.method == "PATCH" and not answer.content:

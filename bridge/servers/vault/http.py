@@ -19,7 +19,7 @@ from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
 from typing import Any, cast
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
 
 import requests
 from hvac.adapters import JSONAdapter, RawAdapter
@@ -72,6 +72,10 @@ _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-acce
 _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
 
 
+class _WrongPrefix(VaultUnreachable):
+    """Requests reach Vault with the path prefix of its address still on them."""
+
+
 class RateLimit:
     """Spaces the requests of all connections to one Vault, and holds their shared state.
 
@@ -84,6 +88,7 @@ class RateLimit:
         limited: API paths of the latest requests that met a rate limit.
         index: ``X-Vault-Index`` of the latest write, and until when it is sent.
         proxied: Whether `vault proxy` or `vault agent` has answered.
+        prefix_works: Whether Vault has understood a request below the address's path prefix.
     """
 
     def __init__(
@@ -97,6 +102,7 @@ class RateLimit:
         self.limited: deque[str] = deque(maxlen=16)
         self.index = ("", 0.0)
         self.proxied = False
+        self.prefix_works = False
         self._next_slot = 0.0
         self._lock = threading.Lock()
 
@@ -180,6 +186,7 @@ class Http:
     def __init__(self, settings: VaultSettings, limit: RateLimit) -> None:
         self._settings = settings
         self._limit = limit
+        self._prefix = urlsplit(base_url(settings)).path
         self._client: RawAdapter | None = None
         self._last_used = 0.0
         self.cancellation = Cancellation()
@@ -212,9 +219,30 @@ class Http:
         VAULT.add(Ending.DONE)
         body = _json_or_none(answer)
         if isinstance(body, dict) and ("sealed" in body or "initialized" in body):
+            self._limit.prefix_works = True
             return body
-        error = outage(HttpError(answer, body), self._settings.address, database=False)
+        refused = HttpError(answer, body, prefix=self._prefix)
+        if self._may_be_of_the_prefix(refused):
+            raise _WrongPrefix(
+                f"Vault at {self._settings.address} does not know the path {self._prefix}/v1/",
+                hint="let the reverse proxy strip that prefix, or leave it out of the address",
+                everywhere=True,
+            )
+        error = outage(refused, self._settings.address, database=False)
         raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
+
+    def _may_be_of_the_prefix(self, refused: HttpError) -> bool:
+        """Return whether a 404 is ambiguous: outside ``/v1/`` Vault answers as for no secret."""
+        is_bare = refused.not_found and refused.body == {"errors": []}
+        return is_bare and bool(self._prefix) and not self._limit.prefix_works
+
+    def _raise_if_prefix_is_wrong(self) -> None:
+        try:
+            self.health()
+        except _WrongPrefix:
+            raise
+        except NotVault:
+            return  # a gateway may block this path alone
 
     @property
     def proxied(self) -> bool:
@@ -252,9 +280,12 @@ class Http:
                 self._limit.record_admitted(place)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 VAULT.add(Ending.DONE)
+                self._limit.prefix_works = True
                 return self._parse_success(answer, place, write=write, parse=parse)
-            refused = HttpError(answer, _json_or_none(answer), json)
+            refused = HttpError(answer, _json_or_none(answer), json, prefix=self._prefix)
             VAULT.add(Ending.UNAVAILABLE if refused.passes else Ending.REFUSED)
+            if self._may_be_of_the_prefix(refused):
+                self._raise_if_prefix_is_wrong()
             # In both cases nothing was done, so a write may be repeated too.
             if refused.behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)

@@ -14,8 +14,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 Certificate = x509.Certificate
 
 _REVOCATION_URL_PATH = re.compile(
-    r"/v1/(.+?)/(?:issuer/[^/]+/)?(?:unified-)?(?:crl|ocsp)(?:/pem|/der)?"
+    r"(?=/v1/(.+?)/(?:issuer/[^/]+/)?(?:unified-)?(?:crl|ocsp)(?:/pem|/der)?$)"
 )
+"""Matches at each ``/v1/``: a proxy's path prefix may precede Vault's, and may contain another."""
 
 
 def read(pem: str) -> Certificate:
@@ -77,8 +78,7 @@ def revocation_mounts(path: Iterable[Certificate]) -> Iterator[str]:
     """Yield the Vault mounts named in the certificates' CRL and OCSP URLs."""
     for certificate in path:
         for url in _revocation_urls(certificate):
-            if match := _REVOCATION_URL_PATH.fullmatch(urlsplit(url).path):
-                yield match[1]
+            yield from _REVOCATION_URL_PATH.findall(urlsplit(url).path)
 
 
 def _revocation_urls(certificate: Certificate) -> Iterator[str]:

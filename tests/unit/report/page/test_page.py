@@ -471,6 +471,7 @@ def test_links_lead_to_vaults_own_interface() -> None:
         == f"{UI}/ui/vault/secrets/kv%2Fshop/show/apps/a%3Fb%20c?namespace=team-a%2Fb"
     )
     role, pair = DatabaseRole("", "database", "shop"), StaticRoles("", "database", ("a", "b"))
+    assert link_to(f"{UI}/vault", role).startswith(f"{UI}/vault/ui/vault/secrets/database/")
     assert link_to(UI, role) == f"{UI}/ui/vault/secrets/database/show/role/shop?type=dynamic"
     assert link_to(UI, pair) == f"{UI}/ui/vault/secrets/database/list?tab=role"
     assert link_to("", path) == ""
