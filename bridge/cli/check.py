@@ -38,7 +38,7 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
     reads no value, and looks for a field by its name, if Vault grants that.
     """
-    configuration = options.load()
+    configuration = options.load(log_ignored=False)
     if docker_host is not None:
         if not docker_host.startswith("unix:///"):
             raise click.UsageError(
@@ -75,7 +75,9 @@ def findings_of(
     located = [
         _with_line(finding, source) for finding in (*findings, *stack_findings(options.config))
     ]
-    return located + [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
+    located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
+    ignored = configuration.ignored_variables
+    return located + [Finding(Level.WARNING, "environment", message) for message in ignored]
 
 
 def _with_line(finding: Finding, source: YamlSource) -> Finding:

@@ -165,13 +165,19 @@ class Options:
         return self.config != DEFAULT_CONFIG or os.path.lexists(DEFAULT_CONFIG)
 
     def load(
-        self, *, apply_fields: bool = False, swarm_only: bool = False, warn: bool = False
+        self,
+        *,
+        apply_fields: bool = False,
+        swarm_only: bool = False,
+        warn: bool = False,
+        log_ignored: bool = True,
     ) -> Configuration:
         """Read the configuration. Raises ``ConfigError``.
 
         Args:
             swarm_only: Whether the command works without ``vault``, and even without a file.
             warn: Log its warnings. That is for commands that apply it; `check` lists them.
+            log_ignored: Log the variables of ``vault`` and ``bao`` that have no effect.
         """
         from bridge.config import load
         from bridge.config.without_vault import load_without_vault
@@ -185,9 +191,11 @@ class Options:
         desired = replace(configuration.desired, apply_fields=apply_fields)
         configuration = replace(configuration, desired=desired)
         logs.identify(desired.instance, this_host())
-        if warn:
-            for warning in configuration.warnings:
-                logs.logger().warning(Event.CONFIGURATION_WARNING, message=warning)
+        warnings = configuration.warnings if warn else ()
+        if log_ignored:
+            warnings += configuration.ignored_variables
+        for warning in warnings:
+            logs.logger().warning(Event.CONFIGURATION_WARNING, message=warning)
         return configuration
 
 

@@ -32,6 +32,7 @@ from bridge.config.secrets import (
 )
 from bridge.config.service_rules import service_rules
 from bridge.config.validation_errors import translated
+from bridge.config.vault_variables import TOKEN, VaultVariables
 from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError, Problem
 from bridge.keys.values import in_folder
@@ -72,19 +73,7 @@ from bridge.model.configuration.window import Window
 from bridge.model.versions.names import name_of_file
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
-
-_ENVIRONMENT: tuple[tuple[str, str, str], ...] = (
-    ("VAULT_ADDR", "vault", "address"),
-    ("VAULT_AGENT_ADDR", "vault", "address"),
-    ("VAULT_NAMESPACE", "vault", "namespace"),
-    ("VAULT_CACERT", "vault", "ca_file"),
-    ("VAULT_CAPATH", "vault", "ca_file"),
-    ("VAULT_CLIENT_CERT", "vault", "cert_file"),
-    ("VAULT_CLIENT_KEY", "vault", "key_file"),
-    ("VAULT_TLS_SERVER_NAME", "vault", "tls_server_name"),
-    ("VAULT_PROXY_ADDR", "vault", "proxy"),
-    ("VAULT_HTTP_PROXY", "vault", "proxy"),
-)
+from bridge.sources.validation import mapping
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,11 +82,13 @@ class Configuration:
 
     Attributes:
         warnings: Settings that are allowed but probably unintended, each with its location.
+        ignored_variables: A message for each variable of ``vault`` or ``bao`` without effect.
     """
 
     desired: Desired
     settings: Settings
     warnings: tuple[str, ...] = ()
+    ignored_variables: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,8 +104,8 @@ def load(file: str, environ: Mapping[str, str]) -> Configuration:
 
     Args:
         file: The path of the main file.
-        environ: Fills absent keys: ``VAULT_ADDR``, ``VAULT_NAMESPACE``, ``VAULT_CACERT``,
-            and the variables that select the engine for the ``docker`` command.
+        environ: Fills absent keys, with the variables that select the server for the ``vault``,
+            ``bao`` and ``docker`` commands.
 
     Raises:
         ConfigError: The configuration is invalid. Every error is listed, and none quotes a value.
@@ -126,6 +117,9 @@ def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuratio
     """Validate and convert a file that was already read; otherwise like ``load``."""
     folder = Path(source.file).absolute().parent
     fill_in(source.data)
+    answered = {key for key, value in mapping(source.data.get("vault")).items() if value}
+    # The bridge has a login of its own, so nobody expects it to take the operator's token.
+    ignored = tuple(variables_of(source.data, environ).ignored({*answered, TOKEN}))
     from_environment = fill_from(source.data, environ)
     problems = [*source.problems, *contradictions(source)]
     model = schema.document_model(kinds.KINDS)
@@ -144,7 +138,7 @@ def configuration_of(source: Source, environ: Mapping[str, str]) -> Configuratio
     settings = _settings(document, folder)
     rules = service_rules(source.data, document.rollout.services)
     desired = _desired(document, tuple(secrets), probes_of(document.verify, folder), rules)
-    return Configuration(desired, settings, doubts(source, document.vault.address))
+    return Configuration(desired, settings, doubts(source, document.vault.address), ignored)
 
 
 def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> SwarmPart:
@@ -173,7 +167,7 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
 
 
 def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
-    """Return Vault settings from the environment alone; their ``auth`` is a placeholder.
+    """Return the settings that ``vault`` or ``bao`` would use; their ``auth`` is a placeholder.
 
     Raises:
         ConfigError: A variable cannot be used.
@@ -182,7 +176,7 @@ def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
         "vault": {"auth": {"method": "token", "token_file": os.devnull}},
         "docker": {"host": schema.Docker().host},
     }
-    variables = fill_from(data, environ)
+    variables = _fill_vault(data, VaultVariables.of_operator(environ, prefer_agent=True))
     try:
         return _settings(schema.Document.model_validate(data), Path.cwd()).vault
     except ValidationError as error:
@@ -214,16 +208,23 @@ def _batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 def fill_from(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
     """Fill absent keys from the environment; return the variable behind each dotted key."""
+    return _fill_vault(data, variables_of(data, environ)) | _fill_engine(data, environ)
+
+
+def variables_of(data: dict[str, Any], environ: Mapping[str, str]) -> VaultVariables:
+    """Return the variables that count for a configuration's absent keys below ``vault``."""
+    has_address = mapping(data.get("vault")).get("address") is not None
+    return VaultVariables.of_bridge(environ, has_address=has_address)
+
+
+def _fill_vault(data: dict[str, Any], variables: VaultVariables) -> dict[str, str]:
     filled = {}
-    for variable, section, key in _ENVIRONMENT:
-        value = environ.get(variable)
-        if not value:
-            continue
-        values = data.setdefault(section, {})
-        if isinstance(values, dict) and values.get(key) is None:
-            values[key] = value
-            filled[f"{section}.{key}"] = f"${variable}"
-    return filled | _fill_engine(data, environ)
+    for key, value in variables.settings.items():
+        vault = data.setdefault("vault", {})
+        if isinstance(vault, dict) and vault.get(key) is None:
+            vault[key] = value
+            filled[f"vault.{key}"] = f"${variables.variable_for(key)}"
+    return filled
 
 
 def _fill_engine(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from bridge.config.include import read_whole
-from bridge.config.load import Configuration, configuration_of
+from bridge.config.load import Configuration, configuration_of, variables_of
 from bridge.config.yaml_file import Source
 from bridge.sources.validation import mapping
 
@@ -33,15 +33,16 @@ def load_without_vault(file: str | None, environ: Mapping[str, str]) -> Configur
     """
     source = Source(file="the environment") if file is None else read_whole(file)
     given = mapping(source.data.get("vault"))
+    namespace = variables_of(source.data, environ).variable_for("namespace")
     source.data["vault"] = _NO_VAULT | {
         key: given[key] for key in _KEYS_THAT_SELECT_SOURCES if key in given
     }
     # A pipeline may have these variables for a Vault of its own.
     relevant = {
-        name: value
-        for name, value in environ.items()
-        if name == "VAULT_NAMESPACE" or not name.startswith("VAULT_")
+        name: value for name, value in environ.items() if not name.startswith(("VAULT_", "BAO_"))
     }
+    if namespace:
+        relevant["VAULT_NAMESPACE"] = environ[namespace]
     configuration = configuration_of(source, relevant)
     if configuration.desired.secrets or configuration.desired.trees:
         return configuration

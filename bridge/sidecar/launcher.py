@@ -9,6 +9,7 @@ from importlib import resources
 from pathlib import Path
 
 from bridge import encode
+from bridge.config.vault_variables import FILE_VARIABLES
 
 MODE = 0o755
 
@@ -57,6 +58,7 @@ class Launcher:
             "stack_file": self.stack_file.name,
             "stack": self.stack,
             "image": self.image,
+            "vault_files": f"^({'|'.join(FILE_VARIABLES)})$",
         }
         template = resources.files("bridge.sidecar").joinpath("launcher.sh").read_text("utf-8")
         return re.sub(r"@(\w+)@", lambda match: encode.shell(values[match[1]]), template)

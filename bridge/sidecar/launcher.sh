@@ -45,6 +45,7 @@ options=''
 add() { options="$options$newline$*"; }
 pass() { for name; do add -e "$name"; done; }  # by name, to keep values off the command line
 variables() { awk -v like="$1" 'BEGIN { for (name in ENVIRON) if (name ~ like) print name }'; }
+values() { awk -v like="$1" 'BEGIN { for (name in ENVIRON) if (name ~ like) print ENVIRON[name] }'; }
 variables_in() {  # NUL bytes are dropped, so that UTF-16 files match too
   [ ! -f "$1" ] || tr -d '\000' <"$1" | grep -aoE '[$][{]?[A-Za-z_][A-Za-z0-9_]*' | tr -d '${'
 }
@@ -164,12 +165,13 @@ case $subcommand in
     [ -z "$bridge" ] || network=container:$bridge ;;  # names resolve as they do for the bridge
   run) fail 2 "the stack runs the bridge: use \`vault-bridge deploy\`" ;;
   health) [ -z "$bridge" ] || exec docker exec "$bridge" vault-bridge "$@" ;;
-  init | wait)  # these use the operator's own access to Vault
+  init | wait | list)  # these use the operator's own access to Vault
     pass $(variables '^(VAULT_|BAO_|(HTTPS?|NO)_PROXY$|(https?|no)_proxy$)') HOME
-    for each in ${VAULT_CACERT:-} ${VAULT_CAPATH:-} ${VAULT_CLIENT_CERT:-} ${VAULT_CLIENT_KEY:-} \
-      ${BAO_CACERT:-} ${BAO_CAPATH:-} ${BAO_CLIENT_CERT:-} ${BAO_CLIENT_KEY:-} \
-      "${BAO_TOKEN_PATH:-}" "${VAULT_TOKEN_PATH:-}" "${HOME:-}/.vault-token"; do
-      [ -z "$each" ] || share "$each"
+    for each in $(values @vault_files@) "${HOME:-}/.vault-token" "${HOME:-}/.vault" "${HOME:-}/.bao"; do
+      share "$each"
+    done
+    for each in $(values '^(VAULT|BAO)_(AGENT_)?ADDR$' | sort -u); do
+      case $each in unix://*) [ ! -S "${each#unix://}" ] || add -v "${each#unix://}:${each#unix://}" ;; esac
     done ;;
   config | render)  # these substitute variables in the stack files that they are given
     for word; do

@@ -13,6 +13,7 @@ import click
 
 from bridge import encode
 from bridge.cli.atomic_write import is_there, put
+from bridge.cli.init import environment
 from bridge.cli.init import stack as init_stack
 from bridge.cli.init.questions import (
     MACHINE,
@@ -22,7 +23,6 @@ from bridge.cli.init.questions import (
     absolute,
     answers_to,
     on_terminal,
-    with_first_answers,
 )
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
@@ -53,19 +53,15 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
 
 
 @command
-@_option("--address", metavar="URL", envvar="VAULT_ADDR", help="Address of Vault; or $VAULT_ADDR.")
+@_option("--address", metavar="URL", help="Address of Vault; or $VAULT_ADDR or $BAO_ADDR.")
 @_option(
-    "--namespace",
-    metavar="NAME",
-    envvar="VAULT_NAMESPACE",
-    help="Vault namespace; or $VAULT_NAMESPACE.",
+    "--namespace", metavar="NAME", help="Vault namespace; or $VAULT_NAMESPACE or $BAO_NAMESPACE."
 )
 @_option(
     "--ca",
     metavar="FILE",
     type=click.Path(),
-    envvar="VAULT_CACERT",
-    help="Private CA that signed Vault's certificate; or $VAULT_CACERT.",
+    help="Private CA that signed Vault's certificate; or $VAULT_CACERT or $BAO_CACERT.",
 )
 @_option("--auth", type=click.Choice(METHODS), default=None, help="Auth method. Default: approle.")
 @_option("--auth-mount", metavar="PATH", help="Mount of the auth method. Default: its name.")
@@ -187,9 +183,7 @@ def init(options: Options, /, **given: Any) -> None:
     """
     from bridge.cli.init.grant import token_of
 
-    init_options = Given(**given)
-    if not init_options.existing:
-        init_options = with_first_answers(init_options)
+    init_options = environment.filled(Given(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
     if init_options.existing:
         _warn_of_former_name(configuration)
@@ -235,7 +229,7 @@ def _login_steps(
     """Yield a description of the login that `--apply` created, and the commands left to run."""
     from bridge.cli.init.grant import SECRET_ID
     from bridge.keys.durations import duration_text
-    from bridge.report.policy.rules import login_command
+    from bridge.report.policy.rules import login_command, namespace_commands
     from bridge.setup.stack import PREFIX, docker_secrets
 
     vault = configuration.settings.vault
@@ -243,7 +237,8 @@ def _login_steps(
     files = {"ca": answers.ca}
     if not vault.auth.secret_id:
         yield f"Login: {answers.method}, which you have to create:"
-        yield f"  {login_command(configuration.desired, vault)}"
+        commands = (*namespace_commands(vault), login_command(configuration.desired, vault))
+        yield from (f"  {line}" for line in commands)
     else:
         files |= {part: str(Path(answers.folder, part)) for part in ("role_id", SECRET_ID)}
         if SECRET_ID not in grant.missing:
@@ -311,12 +306,10 @@ def _with_connection_settings(answers: Answers, given: Given) -> Answers:
     override = {"DOCKER_HOST": given.docker_host} if given.docker_host else {}
     keys, _ = current_engine({**os.environ, **override})
     host = keys.pop("host", answers.docker_host)
-    vault = _from_environment(tls_server_name="VAULT_TLS_SERVER_NAME", proxy="VAULT_PROXY_ADDR")
-    if "@" in vault.get("proxy", ""):
-        raise click.UsageError("$VAULT_PROXY_ADDR has a password, which `init` does not store")
+    vault = environment.connection_keys()
     if not answers.stack:
-        vault |= _client_certificate()
-    elif _client_certificate() and not given.existing:
+        vault |= environment.client_certificate()
+    elif environment.client_certificate() and not given.existing:
         say(
             "Note: the bridge does not get your client certificate. Add one to the stack's secrets,"
             " and set `vault.cert_file` and `vault.key_file`.",
@@ -325,15 +318,6 @@ def _with_connection_settings(answers: Answers, given: Given) -> Answers:
     return replace(
         answers, vault_keys=vault, docker_host=host, docker_tls=keys, publish=given.publish or 0
     )
-
-
-def _from_environment(**variables: str) -> dict[str, str]:
-    return {key: value for key, name in variables.items() if (value := os.environ.get(name))}
-
-
-def _client_certificate() -> dict[str, str]:
-    files = _from_environment(cert_file="VAULT_CLIENT_CERT", key_file="VAULT_CLIENT_KEY")
-    return {key: absolute(file) for key, file in files.items()}
 
 
 # --- the files ------------------------------------------------------------------------------------
@@ -395,7 +379,7 @@ def _open_grant_for(
     from bridge.setup.stack import PREFIX, docker_secrets
 
     if answers.stack:  # the bridge's client certificate exists only in its tasks
-        certificate, settings = _client_certificate(), configuration.settings
+        certificate, settings = environment.client_certificate(), configuration.settings
         cert, key = certificate.get("cert_file", ""), certificate.get("key_file", "")
         vault = replace(settings.vault, cert_file=cert, key_file=key)
         configuration = replace(configuration, settings=replace(settings, vault=vault))

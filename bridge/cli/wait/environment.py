@@ -10,13 +10,14 @@ from pathlib import Path
 
 import click
 
+from bridge.cli.output import say
 from bridge.config.load import vault_from_environment
+from bridge.config.vault_variables import VaultVariables, has_bao_token, ignored_proxy
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
 
 _HELPER = re.compile(r'^[\s{]*"?token_helper"?\s*[=:]\s*"([^"]+)"', re.MULTILINE)
-_BAO_TOKENS = ("BAO_TOKEN", "BAO_TOKEN_PATH")
 
 
 class _NoToken(LoginRefused):
@@ -26,16 +27,16 @@ class _NoToken(LoginRefused):
 @contextmanager
 def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
     """Open a session with the user's token; without one, rely on an agent's or proxy's token."""
-    tool = _cli_name(environ)
-    if tool == "bao":
-        environ = _apply_bao_variables(environ)
-    address_variable = "VAULT_AGENT_ADDR" if environ.get("VAULT_AGENT_ADDR") else "VAULT_ADDR"
-    if not environ.get(address_variable):
+    variables = VaultVariables.of_operator(environ, prefer_agent=True)
+    address_variable = variables.variable_for("address")
+    if address_variable is None:
         raise click.UsageError("set $VAULT_ADDR to Vault's address")
-    settings = vault_from_environment(_with_one_address(environ, address_variable))
+    settings = vault_from_environment(environ)
+    for message in filter(None, (*variables.ignored(), ignored_proxy(variables, settings.address))):
+        say(f"Note: {message}.", err=True)
     no_token = None
     try:
-        vault = Vault.with_token(settings, find_token(environ, tool))
+        vault = Vault.with_token(settings, find_token(variables.under_vault_names, variables.tool))
     except _NoToken as error:
         # Any address may be that of an agent or a proxy with `use_auto_auth_token`.
         vault, no_token = Vault.without_token(settings), error
@@ -43,40 +44,13 @@ def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
         yield vault
     except LoginRefused as error:
         raise no_token or error from None
-    except VaultUnreachable as error:  # its hint names keys of the configuration
-        hint = f"check Vault, ${address_variable} and $VAULT_CACERT"
-        if tool == "bao":
-            hint = hint.replace("$VAULT_", "$BAO_")
+    except VaultUnreachable as error:
+        hint = error.hint
+        if not hint or "`vault" in hint:  # it names keys of the configuration
+            hint = f"check Vault, ${address_variable} and ${variables.tool.upper()}_CACERT"
         raise VaultUnreachable(error.message, hint=hint) from None
     finally:
         vault.close()
-
-
-def _cli_name(environ: Mapping[str, str]) -> str:
-    """Return the CLI whose settings apply, so that no token goes to the other product's server."""
-    if environ.get("VAULT_ADDR"):
-        return "vault"
-    if not (environ.get("BAO_ADDR") or environ.get("BAO_AGENT_ADDR")):
-        return "vault"
-    if environ.get("VAULT_AGENT_ADDR") and not any(map(environ.get, _BAO_TOKENS)):
-        return "vault"  # the token that would be found may be meant for that agent
-    return "bao"
-
-
-def _apply_bao_variables(environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables with each ``BAO_`` one, even an empty one, under its ``VAULT_`` name."""
-    merged = dict(environ)
-    merged.pop("VAULT_AGENT_ADDR", None)  # it may be the other product's agent
-    for name, text in environ.items():
-        if name.startswith("BAO_"):
-            merged["VAULT_" + name.removeprefix("BAO_")] = text
-    return merged
-
-
-def _with_one_address(environ: Mapping[str, str], variable: str) -> dict[str, str]:
-    """Drop the other address: the configuration prefers Vault's own, but the CLIs an agent's."""
-    others = {"VAULT_ADDR", "VAULT_AGENT_ADDR"} - {variable}
-    return {name: text for name, text in environ.items() if name not in others}
 
 
 def find_token(environ: Mapping[str, str], tool: str = "vault") -> str:
@@ -87,7 +61,7 @@ def find_token(environ: Mapping[str, str], tool: str = "vault") -> str:
     if re.fullmatch(r"[!-~]+", token):
         return token
     hint = f"run `{tool} login`, or set ${tool.upper()}_TOKEN"
-    if tool == "vault" and any(map(environ.get, _BAO_TOKENS)):
+    if tool == "vault" and has_bao_token(environ):
         hint += "; $BAO_TOKEN and $BAO_TOKEN_PATH count only with $BAO_ADDR and without $VAULT_ADDR"
     if token:  # a damaged token is an error, and no reason to act with an agent's rights
         raise LoginRefused(f"no token in {origin}", hint=hint)

@@ -284,7 +284,16 @@ def commands(desired: Desired, vault: VaultSettings) -> tuple[str, ...]:
         for n, name in enumerate(names, 1)
     )
     custody = _custody_commands(vault) if vault.custody and creds_rules(desired) else ()
-    return *first, *custody, login_command(desired, vault)
+    return *namespace_commands(vault), *first, *custody, login_command(desired, vault)
+
+
+def namespace_commands(vault: VaultSettings) -> tuple[str, ...]:
+    """Return the commands that select the bridge's namespace; none if it has none."""
+    if not vault.namespace:
+        return ()
+    # `bao`, also under the name `vault`, prefers a variable of its own that may be set.
+    namespace = encode.shell(vault.namespace)
+    return f"export VAULT_NAMESPACE={namespace}", f"export BAO_NAMESPACE={namespace}"
 
 
 def _custody_commands(vault: VaultSettings) -> tuple[str, str]:

@@ -16,6 +16,7 @@ from bridge.report.policy.rules import (
     custody_name,
     login_command,
     login_role,
+    namespace_commands,
     policies,
     token_role_command,
 )
@@ -63,9 +64,8 @@ def script(desired: Desired, vault: VaultSettings) -> str:
         *(encode.comment(f"  the role {path}") for path in roles),
         *former_name(desired.instance, vault),
         "set -eu",
+        *namespace_commands(vault),
     ]
-    if vault.namespace:
-        lines.append(f"export VAULT_NAMESPACE={encode.shell(vault.namespace)}")
     if roles:
         checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]

@@ -56,6 +56,9 @@ def sent(tmp_path):
         ("BAO_AGENT_ADDR=A BAO_CONFIG_PATH=~/config BAO_TOKEN_PATH=FILE", "A helper-told"),
         ("BAO_ADDR=A BAO_NAMESPACE=b VAULT_NAMESPACE=v", "A home b"),
         ("VAULT_AGENT_ADDR=A BAO_NAMESPACE=b VAULT_NAMESPACE=v", "A home v"),
+        ("VAULT_ADDR=A BAO_NAMESPACE=b", "A home b"),
+        ("VAULT_ADDR=A BAO_ADDR=A BAO_NAMESPACE=b", "A home b"),
+        ("VAULT_ADDR=A BAO_ADDR=B BAO_NAMESPACE=b", "A home"),
     ],
 )
 def test_server_and_token_are_found_as_by_vault_and_bao(sent, variables, expected):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 import stat
 import subprocess
 from unittest.mock import Mock
@@ -157,9 +158,9 @@ def launch(tmp_path):
     docker.write_text(DOCKER)
     docker.chmod(0o755)
 
-    def run(*words, stdin=b""):
+    def run(*words, stdin=b"", **variables):
         environ = {"PATH": f"{tmp_path}:{os.defpath}", "DOCKER_HOST": f"unix://{docker}"}
-        environ["VAULT_TOKEN"] = "canary"
+        environ |= {"VAULT_TOKEN": "canary", **variables}
         command = ["sh", launcher.file, *words]
         printed = subprocess.check_output(command, cwd="/etc", env=environ, input=stdin)
         assert b"canary" not in printed
@@ -181,6 +182,16 @@ def test_the_launcher_shares_only_what_a_command_needs(launch, tmp_path):
     assert "VAULT_TOKEN" in launch("--log-level", "info", "wait", "secret/db")
     assert not {"VAULT_TOKEN", "-i"} & set(launch("status", "wait"))
     assert "-i" in launch("sync", "--plan", "-")
+
+
+@pytest.mark.parametrize("command", ["init", "wait", "list"])
+def test_the_launcher_passes_the_operators_access_to_vault(launch, tmp_path, command):
+    (tmp_path / "my ca.pem").touch()
+    ca, agent = str(tmp_path / "my ca.pem"), str(tmp_path / "agent.sock")
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(agent)
+        run = launch(command, BAO_NAMESPACE="team", BAO_CACERT=ca, BAO_ADDR=f"unix://{agent}")
+    assert {"BAO_NAMESPACE", "BAO_ADDR", f"{ca}:{ca}", f"{agent}:{agent}"} <= set(run)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])

@@ -1,0 +1,65 @@
+"""Takes the answers for `init` that the variables of ``vault`` and ``bao`` give."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from bridge.cli.init.questions import STACK, Given, absolute, with_first_answers
+from bridge.cli.output import say
+
+if TYPE_CHECKING:
+    from bridge.config.vault_variables import VaultVariables
+
+
+def _variables() -> VaultVariables:
+    from bridge.config.vault_variables import VaultVariables
+
+    return VaultVariables.of_operator(os.environ, prefer_agent=False)
+
+
+def filled(given: Given) -> Given:
+    """Return the options with the first answers, and name the variables that have no effect."""
+    from bridge.config.vault_variables import TOKEN, ignored_proxy
+
+    variables = _variables()
+    settings = variables.settings
+    ca = settings.get("ca_file", "")
+    if given.existing:
+        # The configuration has the other answers, and loading it names what is ignored.
+        return given if Path(ca).is_dir() else replace(given, ca=given.ca or ca)
+    options = {"address": given.address, "namespace": given.namespace, "ca_file": given.ca}
+    answered = {key for key, value in options.items() if value}
+    messages = list(variables.ignored({*answered, TOKEN}))  # an option names the token
+    address = given.address or settings.get("address", "")
+    namespace = given.namespace or settings.get("namespace", "")
+    given = with_first_answers(replace(given, address=address, namespace=namespace))
+    if ca and not given.ca:
+        if given.run_as == STACK and Path(ca).is_dir():
+            why = "a stack gets its CA as one Docker secret, so give a file with --ca"
+            messages.append(f"${variables.variable_for('ca_file')} is ignored: {why}")
+        else:
+            given = replace(given, ca=ca)
+    for message in filter(None, (*messages, ignored_proxy(variables, given.address))):
+        say(f"Note: {message}.", err=True)
+    return given
+
+
+def connection_keys() -> dict[str, str]:
+    """Return the server name and the proxy as keys below ``vault``. Raises ``click.UsageError``."""
+    variables = _variables()
+    settings = variables.settings
+    if "@" in settings.get("proxy", ""):
+        variable = variables.variable_for("proxy")
+        raise click.UsageError(f"${variable} has a password, which `init` does not store")
+    return {key: settings[key] for key in ("tls_server_name", "proxy") if key in settings}
+
+
+def client_certificate() -> dict[str, str]:
+    """Return the files of the operator's client certificate as keys below ``vault``."""
+    settings = _variables().settings
+    return {key: absolute(settings[key]) for key in ("cert_file", "key_file") if key in settings}
