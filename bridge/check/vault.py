@@ -29,6 +29,7 @@ from bridge.report.policy.rules import (
 from bridge.report.status.origin import CREDENTIAL_SOON
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.servers.vault.answers import REFUSED_TOKEN
 from bridge.servers.vault.http import FORCED_TOKEN
 from bridge.sources.checks import check_rules, span
 from bridge.sources.kind import keys_of
@@ -64,14 +65,12 @@ def check_vault(
         return None
     units = Units(desired.sources)
     view = look_at_vault(vault, units, now)
-    unreadable = [document for document in view.paths.values() if isinstance(document, Unreadable)]
-    outages = [document.message for document in unreadable if document.away]
-    if outages and len(outages) == len(view.paths):
-        yield Finding(Level.ERROR, "vault", outages[0], Exit.UNREACHABLE)
+    if error_of_all := _error_of_all_paths(vault, view):
+        yield error_of_all
         return None
     yield Finding(Level.OK, "vault", f"{address} answers and accepts the bridge's login")
     yield from _check_own_token(vault, settings.vault)
-    yield from _check_credential(vault, now)
+    yield from _check_credential(vault, settings.vault, now)
     for source, document in view.paths.items():
         yield from _check_source(vault, source, document, desired, now)
     if readers:
@@ -95,6 +94,37 @@ def _outage_message(vault: Vault) -> str:
     if health.get("replication_dr_mode") == "secondary":
         return "is a disaster recovery secondary: set `vault.address` to the primary"
     return "is sealed: unseal it" if health.get("sealed") else ""
+
+
+def _error_of_all_paths(vault: Vault, view: VaultView) -> Finding | None:
+    """Return the one error that explains why no path can be read; None without such an error."""
+    unreadable = [document for document in view.paths.values() if isinstance(document, Unreadable)]
+    outages = [document.message for document in unreadable if document.away]
+    if outages and len(outages) == len(view.paths):
+        return Finding(Level.ERROR, "vault", outages[0], Exit.UNREACHABLE)
+    if _is_token_refused(vault, view):
+        message = "Vault denies the bridge's token every path, and even its own lookup"
+        return Finding(Level.ERROR, "vault", f"{message}: {REFUSED_TOKEN}", Exit.HELD)
+    return None
+
+
+def _is_token_refused(vault: Vault, view: VaultView) -> bool:
+    """Return whether the token is of no use at all, so that no rule is known to be missing."""
+    for document in view.paths.values():
+        if not (isinstance(document, Unreadable) and document.reason == Reason.PERMISSION_DENIED):
+            return False
+    try:
+        return not vault.may_look_at_itself() and not _may_ask_for_capabilities(vault)
+    except VaultError:
+        return False  # reported by the check of the token
+
+
+def _may_ask_for_capabilities(vault: Vault) -> bool:
+    try:
+        vault.capabilities([LOOKUP_SELF.path])
+    except VaultRefused:
+        return False
+    return True
 
 
 def _check_proxy(vault: Vault, desired: Desired) -> Iterator[Finding]:
@@ -172,7 +202,10 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
         yield Finding(Level.NOTE, "vault.policy", message)
 
 
-def _check_credential(vault: Vault, now: float) -> Iterator[Finding]:
+def _check_credential(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
+    if not settings.auth.logs_in:
+        yield from _check_token_file(vault, settings, now)
+        return
     try:
         expires_at = vault.credential_end()
     except VaultError:
@@ -183,6 +216,21 @@ def _check_credential(vault: Vault, now: float) -> Iterator[Finding]:
             " put a fresh one into its file"
         )
         yield Finding(Level.WARNING, "vault", message)
+
+
+def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
+    try:
+        end = vault.token_end()
+    except VaultError:
+        return  # reported above
+    if end is None or end.at - now >= CREDENTIAL_SOON:
+        return
+    message = f"the bridge's token expires at {timestamp(end.at)}, and no renewal extends it:"
+    remedy = f"put a fresh one, best a periodic one, into {settings.auth.files[0]}"
+    if end.like_an_agents:
+        yield Finding(Level.NOTE, "vault", f"{message} unless an agent replaces it, {remedy}")
+    else:
+        yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
 
 
 def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:

@@ -409,6 +409,8 @@ def test_a_token_is_renewed_at_two_thirds_and_replaced_at_nine_tenths(
     left = [60.0, 60.0, 60.0, 20.0]  # granted TTLs; the last reaches the token's max_ttl
 
     def reply(request: Request) -> Reply:
+        if request.path.endswith("lookup-self"):
+            return Reply(200, {"data": {}})
         return granted(left.pop(0) if left else 60.0)
 
     server.reply = reply

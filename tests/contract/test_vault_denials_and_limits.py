@@ -84,23 +84,42 @@ def test_a_second_policy_reaches_the_bridge_at_a_bounded_rate_of_logins(lab: Lab
 
 
 @pytest.mark.parametrize(
-    ("uses", "may_look_up", "logins"), [(1, True, 1), (3, True, 1), (1, False, 2)]
+    ("uses", "may_look_up", "no_default"),
+    [(1, True, False), (3, True, False), (3, False, False), (3, True, True), (3, False, True)],
 )
 def test_a_secret_id_with_limited_uses_is_not_spent(
-    lab: Lab, uses: int, may_look_up: bool, logins: int
+    lab: Lab, uses: int, may_look_up: bool, no_default: bool
 ) -> None:
-    """Without the right to look it up, one login is refused, which locks no role."""
-    role = Role(lab, may_look_up=may_look_up, secret_id_num_uses=uses)
+    """Without the policy ``default``, the token may not look itself up either."""
+    more = {"secret_id_num_uses": uses, "token_no_default_policy": no_default}
+    role = Role(lab, may_look_up=may_look_up, **more)
     role.refusal_after(5)
     role.grant()
     refusal = role.refusal_after(120)
     assert refusal
     assert NEW_LOGIN in refusal.hint
-    assert role.count("/login") == logins
+    assert role.count("/login") == 1
     assert role.refusal_after(5, "old") is None
 
     role.files[1].write_text(lab.vault.make_secret_id(role.mount))
     assert role.refusal_after(65) is None
+
+
+def test_a_revoked_token_that_may_not_look_itself_up_is_replaced(lab: Lab) -> None:
+    role = Role(lab, may_look_up=False, secret_id_num_uses=3, token_no_default_policy=True)
+    assert role.refusal_after(5, "old") is None
+    lab.vault.put(f"sys/leases/revoke-prefix/auth/{role.mount}")
+    assert role.refusal_after(5, "old") is None
+    assert role.count("/login") == 2
+
+
+def test_a_token_for_other_addresses_names_that_cause_and_spends_no_secret_id(lab: Lab) -> None:
+    role = Role(lab, secret_id_num_uses=3, token_bound_cidrs="192.0.2.0/24")
+    refusal = role.refusal_after(300, "old")
+    assert refusal
+    assert "token_bound_cidrs" in refusal.hint
+    assert NEW_LOGIN in refusal.hint
+    assert role.count("/login") == 1
 
 
 def test_a_token_from_a_file_is_said_to_need_a_successor(lab: Lab) -> None:

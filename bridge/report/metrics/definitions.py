@@ -114,7 +114,7 @@ WATCH_PERIOD_WANTED = _leader_metric(
 )
 CREDENTIAL_EXPIRES = _leader_metric(
     "credential_expires_timestamp_seconds",
-    "When the bridge's own credential for Vault expires, in Unix time;"
+    "When the bridge's own secret id or token file expires, in Unix time;"
     " absent where that is unknown.",
 )
 

@@ -101,7 +101,8 @@ def _refusal(error: HttpError, path: str, capability: str) -> VaultRefused:
         return VaultRefused(
             Reason.PERMISSION_DENIED,
             f"Vault refuses the administrator's token at {path}",
-            hint=f'it is dead, or has no `{capability}` on "{path}"',
+            hint=f'it is dead, has no `{capability}` on "{path}", belongs to another namespace, or'
+            " is bound to other addresses (`token_bound_cidrs`)",
         )
     return VaultRefused(
         Reason.VAULT_REFUSED, f"Vault refuses {capability} of {path} ({error.text})"

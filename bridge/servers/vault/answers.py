@@ -19,6 +19,13 @@ from bridge.model.text.masking import mask_database_text, mask_statement
 MOST_PATIENCE = 60.0
 """Upper limit in seconds for ``Retry-After``."""
 
+REFUSED_TOKEN = (
+    "Vault may see another address than `token_bound_cidrs` allows, as behind a load balancer"  # noqa: S105 - a message
+    " (set `x_forwarded_for_authorized_addrs` on its listener), the token may belong to another"
+    " namespace or have used up its `num_uses`, or no policy of it grants auth/token/lookup-self"
+)
+"""The likely causes if Vault denies a fresh token even its own lookup."""
+
 Json = dict[str, Any]
 
 _SENSITIVE_KEYS = ("lease_id", "accessor", "role_id", "secret_id", "jwt", "token")
@@ -64,6 +71,7 @@ class HttpError(Exception):
         retry_after: Seconds that the server asks to wait; 0 if it does not.
         location: Target of a redirect.
         login_hint: After a 403: how to get a token with a further policy, if the bridge cannot.
+        token_refused: After a 403: whether the token was denied everything, even its own lookup.
     """
 
     def __init__(
@@ -87,6 +95,7 @@ class HttpError(Exception):
         self.retry_after = min(float(wait), MOST_PATIENCE) if wait.isdecimal() else 0.0
         self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
         self.login_hint = ""
+        self.token_refused = False
         self.wants_tls = b"an HTTP request to an HTTPS server" in answer.content
 
     @property
@@ -104,6 +113,8 @@ class HttpError(Exception):
 
     def with_login_hint(self, hint: str) -> str:
         """Return the advice to grant a right, followed by what the token needs to get it."""
+        if self.token_refused:
+            hint = f"it may not even look itself up: {REFUSED_TOKEN}; in that last case, {hint}"
         return "; ".join(filter(None, (hint, self.login_hint)))
 
     @property

@@ -20,6 +20,7 @@ from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_place
 from bridge.servers.vault.session import Session, data_of, refusal
 from bridge.servers.vault.static import Statics
+from bridge.servers.vault.token_end import TokenEnd
 from bridge.servers.vault.transit import Transit
 
 
@@ -179,6 +180,10 @@ class Vault:
     def credential_end(self) -> float | None:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
         return self._session.aside(self._login.credential_end)
+
+    def token_end(self) -> TokenEnd | None:
+        """Return the end of the token in a file, also if an agent seems to replace it."""
+        return self._session.aside(self._login.token_end)
 
     def may_look_at_itself(self) -> bool:
         """Return whether ``lookup-self`` is allowed. If not, the token may also be dead."""

@@ -21,9 +21,11 @@ import requests
 from bridge.errors import NOT_UNDERSTOOD, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
 from bridge.model.text.times import instant
+from bridge.servers.vault.answers import REFUSED_TOKEN
 from bridge.servers.vault.credential import Credential, Files, text_of
 from bridge.servers.vault.denials import Denials
 from bridge.servers.vault.http import Api, Http, HttpError, Json
+from bridge.servers.vault.token_end import TokenEnd, token_end
 
 LOCKOUT = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
@@ -41,7 +43,7 @@ REVOKE_WAIT = 1.5
 """Maximum seconds by which revoking the token may delay an exit."""
 
 YOUNG = 60.0
-"""Seconds after a login for which a token without ``lookup-self`` is assumed to be alive."""
+"""Seconds for which a token without ``lookup-self`` is assumed to be alive before each test."""
 
 RENEW_AT = 2 / 3
 REPLACE_AT = 0.9
@@ -64,6 +66,8 @@ _HVAC_LOGINS: dict[str, Callable[[Api, str, Json], Any]] = {
 hvac's certificate login would load the PEM files, which the TLS context has already.
 """
 
+_MOST_GRANTED = 10_000
+
 _NEVER = "0001-01-01T00:00:00Z"
 
 
@@ -78,6 +82,7 @@ class _Token:
         role: The AppRole's name, if Vault reports it.
         policies: The names of its policies, if it comes from a login.
         unknown: Whether its lookup failed, so that its TTL is unknown.
+        has_limited_uses: Whether each request uses it up a little.
     """
 
     text: str = field(repr=False)
@@ -88,6 +93,7 @@ class _Token:
     role: str = ""
     policies: frozenset[str] = frozenset()
     unknown: bool = False
+    has_limited_uses: bool = False
 
     @property
     def renew_at(self) -> float:
@@ -145,6 +151,11 @@ class Login:
         self.denials = Denials()
         self._relogin_obstacle = ""
         self._lookup_forbidden = False
+        self._presumed_alive_until = 0.0
+        self._granted: set[str] = set()
+        """The requests that Vault has granted to a token that may not look itself up."""
+        self._unlimited_files: Files | None = None
+        """The files whose secret id Vault has reported to have unlimited uses."""
         self._next_try = 0.0
         self.count = 0
         self._lock = threading.RLock()
@@ -248,17 +259,39 @@ class Login:
         due = token.renew_at if token.renewable else token.replace_at
         return max(0.0, max(due, self._next_try) - self._clock())
 
-    def is_dead(self, token: str) -> bool:
+    def record_granted(self, token: str, request: str) -> None:
+        """Record that Vault has not denied a request."""
+        self.denials.forget(request)
+        if self._lookup_forbidden and token == self.known and len(self._granted) < _MOST_GRANTED:
+            self._granted.add(request)
+
+    @property
+    def is_refused_everywhere(self) -> bool:
+        """Whether Vault has denied each request of the token so far, even its own lookup."""
+        return self._lookup_forbidden and not self._granted
+
+    def is_dead(self, token: str, request: str = "") -> bool:
         """Return, after a 403, whether the token is dead. If not, a policy is missing.
 
         Args:
             token: The token that got the 403; it counts as dead if another has replaced it.
+            request: The request that got it, as for ``record_granted``.
         """
         with self._lock:
             if self._token is None or self._token.text != token:
                 return True
-            young = self._clock() - self._token.sent < YOUNG
-            return not (self._lookup_forbidden and young) and not self.may_look_at_itself()
+            if not self._lookup_forbidden:
+                return not self.may_look_at_itself()
+            # Its lookup was denied from the start, so only a right that it has lost is evidence.
+            if request in self._granted:
+                return True
+            if self._clock() < self._presumed_alive_until:
+                return False
+            self._presumed_alive_until = self._clock() + YOUNG
+            if self.may_look_at_itself():
+                self._lookup_forbidden = False  # the policy was repaired
+                return False
+            return not self._why_no_further_login()  # only a login can tell, if one can be spared
 
     def may_look_at_itself(self) -> bool:
         """Return whether the token may use ``lookup-self``. Raises ``VaultUnreachable``."""
@@ -277,13 +310,13 @@ class Login:
         """
         if self._credential.given or self._credential.tokenless:
             raise LoginRefused(
-                "Vault does not accept the token", hint="run `vault login`, or set `$VAULT_TOKEN`"
+                "Vault does not accept the token",
+                hint=f"run `vault login`, or set `$VAULT_TOKEN`; if it is fresh, {REFUSED_TOKEN}",
             )
         if not self._auth.logs_in:
             raise LoginRefused(
                 "Vault does not know the bridge's token",
-                hint="put a fresh one into its file; if it is fresh, its policy lacks `read`"
-                " on auth/token/lookup-self",
+                hint=f"put a fresh one into its file; if it is fresh, {REFUSED_TOKEN}",
                 everywhere=False,
             )
         self._lookup_forbidden = True
@@ -314,9 +347,16 @@ class Login:
             return "custody tokens would expire with this one: make their token role `orphan`"
         if self._credential.read() != self._token_files:
             return ""  # somebody has put a fresh credential in place
+        if self._auth.secret_id is None or self._unlimited_files == self._token_files:
+            return ""
+        # The next start needs the uses that are left. One without any is not found.
         secret_id = self._look_up_secret_id()
-        if secret_id is not None and secret_id.get("secret_id_num_uses") != 0:
-            # The next start needs the uses that are left. One without any is not found.
+        if secret_id is None:
+            return (
+                "the secret id may have limited uses, and its lookup is denied:"
+                " restart the bridge, or put a fresh one in place"
+            )
+        if secret_id.get("secret_id_num_uses") != 0:
             return "the secret id has limited uses or has expired: put a fresh one in place"
         return ""
 
@@ -348,17 +388,32 @@ class Login:
         return self._token.role if self._token else ""
 
     def credential_end(self) -> float | None:
-        """Return when the secret id expires, in seconds since the epoch; None if unknown.
+        """Return when the secret id or the file's token expires, in seconds since the epoch.
+
+        None if that is unknown, or an agent seems to replace the token.
 
         Raises:
             VaultError: As ``token``.
         """
+        if not self._auth.logs_in:
+            end = self.token_end()
+            return end.at if end and not end.like_an_agents else None
         self.token()
         expiration = str((self._look_up_secret_id() or {}).get("expiration_time", _NEVER))
         try:
             return None if expiration == _NEVER else instant(expiration) / 1e9
         except ValueError:
             return None
+
+    def token_end(self) -> TokenEnd | None:
+        """Return the end of the token in a file; None without one. Raises as ``token``."""
+        if self._auth.logs_in:
+            return None
+        with self._lock:
+            text, token = self.token(), self._token
+            if token and not token.ttl and not token.unknown:
+                return None  # it does not expire
+            return token_end(self._http.api(text))
 
     def _look_up_secret_id(self) -> Json | None:
         """Return the secret id's data: empty if Vault has none, None if Vault does not say."""
@@ -368,7 +423,10 @@ class Login:
         try:
             with self._lock:
                 answer = api.read_secret_id(self.role, self._credential.secret_id, self._auth.mount)
-            return dict(answer["data"]) if answer else {}
+                data = dict(answer["data"]) if answer else {}
+                if data.get("secret_id_num_uses") == 0:
+                    self._unlimited_files = self._token_files
+                return data
         except HttpError as error:
             return {} if error.not_found else None
         except (NotVault, KeyError, TypeError, ValueError):
@@ -439,8 +497,22 @@ class Login:
         self._token_files, self._refused_files, self._refusal_times = files, None, ()
         self._next_try = token.sent + 1.0 if token.unknown else 0.0
         self._relogin_obstacle = ""
+        self._presumed_alive_until = token.sent + YOUNG
+        self._granted = set()
+        if self._auth.secret_id and not token.has_limited_uses:
+            self._lookup_forbidden = self._is_lookup_denied(token)
         self.count += 1
         return token
+
+    def _is_lookup_denied(self, token: _Token) -> bool:
+        """Try a new token's lookup. Finding out after a 403 would take a use of the secret id."""
+        try:
+            self._http.api(token.text).tokens.lookup_self()
+        except HttpError as error:
+            return error.forbidden
+        except VaultUnreachable:
+            return self._lookup_forbidden
+        return False
 
     def _look_up_token(self, text: str, sent: float) -> _Token:
         """Look up the TTL of a token that was handed to the bridge, if its policy allows that.
@@ -476,6 +548,7 @@ class Login:
                 whole=ttl,
                 role=role,
                 policies=frozenset(answer.get("policies") or ()),
+                has_limited_uses=bool(answer.get("num_uses")),
             )
         except (KeyError, TypeError, ValueError, AttributeError):
             raise VaultUnreachable("Vault's answer to the login is not understood") from None

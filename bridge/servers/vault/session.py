@@ -69,8 +69,9 @@ class Session:
         **options: Any,
     ) -> Any:
         call = partial(self._request, method, api_path, body, **options)
+        request = f"{method} {api_path}"
         if not patient:
-            return self._with_token(call)
+            return self._with_token(call, request)
         retrying = Retrying(
             retry=retry_if_exception(_is_retryable),
             stop=_should_give_up,
@@ -78,7 +79,7 @@ class Session:
             sleep=self.http.cancellation.sleep,
             reraise=True,
         )
-        return retrying(self._with_token, call)
+        return retrying(self._with_token, call, request)
 
     def _request(
         self, method: str, api_path: str, body: Json | None, *, token: str, **options: Any
@@ -90,13 +91,14 @@ class Session:
             answer = send(token=token)
         except HttpError as error:
             if not error.forbidden:
-                self.login.denials.forget(request)
+                self.login.record_granted(token, request)
                 raise
             if not self.aside(lambda: self.login.replace_if_denied(token, request)):
                 error.login_hint = self.login.new_token_hint
                 raise
-            answer = send(token=self.token())
-        self.login.denials.forget(request)
+            token = self.token()
+            answer = send(token=token)
+        self.login.record_granted(token, request)
         return answer
 
     # Methods of earlier releases.
@@ -111,24 +113,31 @@ class Session:
         """Run a blocking call of the login so that it can be cancelled like a request."""
         return self.http.cancellation.run(call)
 
-    def _with_token(self, call: Callable[..., Any]) -> Any:
+    def _with_token(self, call: Callable[..., Any], request: str) -> Any:
+        try:
+            return self._replacing_a_dead_token(call, request)
+        except HttpError as error:
+            error.token_refused = error.forbidden and self.login.is_refused_everywhere
+            raise
+
+    def _replacing_a_dead_token(self, call: Callable[..., Any], request: str) -> Any:
         token = self.token()
         try:
             return call(token=token)
         except HttpError as error:
-            if not (error.forbidden and self._is_dead(token)):
+            if not (error.forbidden and self._is_dead(token, request)):
                 raise
         self.login.forget(token)
         token = self.token()
         try:
             return call(token=token)
         except HttpError as error:
-            if error.forbidden and self._is_dead(token):
+            if error.forbidden and self._is_dead(token, request):
                 self.login.take_as_alive()
             raise
 
-    def _is_dead(self, token: str) -> bool:
-        return self.aside(lambda: self.login.is_dead(token))
+    def _is_dead(self, token: str, request: str) -> bool:
+        return self.aside(lambda: self.login.is_dead(token, request))
 
 
 def data_of(answer: Any, key: str = "data") -> Json:

@@ -153,7 +153,7 @@ class _Vault:
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:
         return {path: ["root"] for path in paths}
 
-    def credential_end(self) -> float | None:
+    def token_end(self) -> None:
         return None
 
 

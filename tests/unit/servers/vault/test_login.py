@@ -72,6 +72,7 @@ def test_a_refused_token_counts_as_dead_once_it_is_replaced(login: Login, http: 
     first = login.token()
     login.forget(first)
     second = login.token()
+    http.lookups = 0  # each login tries its token
     assert login.is_dead(first)
     assert http.lookups == 0
     login.forget(first)
