@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -44,9 +45,18 @@ def filled(given: Given) -> Given:
             messages.append(f"${variables.variable_for('ca_file')} is ignored: {why}")
         else:
             given = replace(given, ca=ca)
+    messages += _missing_files(variables, answered)
     for message in filter(None, (*messages, ignored_proxy(variables, given.address))):
         say(f"Note: {message}.", err=True)
     return given
+
+
+def _missing_files(variables: VaultVariables, answered: set[str]) -> Iterator[str]:
+    for key in ("ca_file", "cert_file", "key_file"):
+        file = variables.settings.get(key)
+        if file and key not in answered and not os.path.lexists(file):
+            variable = variables.variable_for(key)
+            yield f"${variable} names {file}, which is not here: in a container, mount it with -v"
 
 
 def connection_keys() -> dict[str, str]:

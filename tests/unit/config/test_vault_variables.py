@@ -117,6 +117,11 @@ def test_a_stored_address_is_vaults_own_and_not_the_agents(config, init):
         assert "$VAULT_AGENT_ADDR " in output
 
 
+def test_init_names_the_variable_of_a_file_that_it_cannot_see(init):
+    _, result = init({"BAO_ADDR": ADDRESS, "BAO_CACERT": "/nonexistent/ca.pem"})
+    assert "$BAO_CACERT " in result.stderr
+
+
 def test_a_stack_takes_no_folder_of_cas(init):
     written, result = init({"VAULT_ADDR": ADDRESS, "VAULT_CAPATH": "/etc"}, "--run-as", "stack")
     assert not written.ca_file
