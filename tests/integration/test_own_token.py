@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import closing
+from http.client import HTTPConnection
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.text.times import moment
 from bridge.servers.vault import Vault
 from tests.support.lab import Lab
+from tests.support.processes import eventually, free_port
 
 HOUR = 3600
 
@@ -44,6 +46,12 @@ def _vault_findings(lab: Lab, code: int = 0) -> list[dict[str, Any]]:
     return [f for f in lab.json("check", code=code)["findings"] if f["where"] == "vault"]
 
 
+def _metrics(port: int) -> str:
+    with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        connection.request("GET", "/metrics")
+        return connection.getresponse().read().decode()
+
+
 def test_the_end_of_a_token_is_where_renewals_stop(lab: Lab, policy: str) -> None:
     periodic = lab.name("periodic")
     lab.vault.put(f"auth/token/roles/{periodic}", allowed_policies=[policy], token_period="2h")
@@ -67,11 +75,14 @@ def test_the_end_of_a_token_is_where_renewals_stop(lab: Lab, policy: str) -> Non
     assert _hours_left(lab, _login(lab, policy, token_ttl="2h", token_max_ttl="200h")) == 200
 
 
-def test_check_and_status_show_a_token_near_its_end(lab: Lab, policy: str) -> None:
+def test_check_status_and_the_metric_show_a_token_near_its_end(lab: Lab, policy: str) -> None:
     lab.token_file.write_text(lab.vault.make_token(policy, ttl="1h", explicit_max_ttl="20h"))
     (warning,) = (f for f in _vault_findings(lab) if f["level"] == "warning")
     assert str(lab.token_file) in warning["message"]
-    lab.cli("sync")
+    port = free_port()
+    lab.settings(http={"listen": f"127.0.0.1:{port}"})
+    lab.start().wait_for("mirrored")
+    eventually(lambda: "\nvault_bridge_credential_expires_timestamp_seconds " in _metrics(port))
     ends = moment(lab.json("status", "--vault")["credential"]["ends"])
     assert round((ends - time.time()) / HOUR) == 20
 

@@ -32,7 +32,7 @@ def test_each_command_reaches_vault_below_a_prefix(lab: Lab) -> None:
 
 
 def test_a_prefix_that_reaches_vault_is_no_missing_path(lab: Lab) -> None:
-    """Vault answers a path outside ``/v1/`` exactly as it answers a secret that does not exist."""
+    """OpenBao answers a path outside ``/v1/`` just as it answers a secret that does not exist."""
     lab.vault_address += "/vault"
     lab.secret("db", {})
     lab.rotate("db")

@@ -79,6 +79,7 @@ class HttpError(Exception):
     ) -> None:
         super().__init__(str(answer.status_code))
         self.status = answer.status_code
+        self.prefix = prefix
         self.place = unquote(answer.url).partition(f"{unquote(prefix)}/v1/")[2]
         self.forbidden = self.status == HTTPStatus.FORBIDDEN
         self.not_found = self.status == HTTPStatus.NOT_FOUND
@@ -160,6 +161,8 @@ def outage(error: HttpError, address: str, *, database: bool) -> VaultUnreachabl
         error_type = VaultUnreachable if error.passes else NotVault
         problem = f"is not reached (a {error.status} that is not Vault's)"
         hint = "check the proxy or load balancer in between, and `vault.address`"
+        if error.not_found and error.prefix:
+            hint = f"correct the path prefix {error.prefix}, or let the proxy strip that prefix"
     elif database and _ENGINE_ERROR.match(error.text) and not _NOT_READY.search(error.text):
         if not error.database_is_away:
             return None

@@ -232,7 +232,7 @@ class Http:
         raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
 
     def _may_be_of_the_prefix(self, refused: HttpError) -> bool:
-        """Return whether a 404 is ambiguous: outside ``/v1/`` Vault answers as for no secret."""
+        """Return whether a 404 is ambiguous: outside ``/v1/`` OpenBao answers as for no secret."""
         is_bare = refused.not_found and refused.body == {"errors": []}
         return is_bare and bool(self._prefix) and not self._limit.prefix_works
 
