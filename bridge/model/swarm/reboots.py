@@ -23,10 +23,14 @@ from operator import attrgetter
 
 from bridge.model.swarm.service import Task
 
-_LOST_CONTAINER = "task: non-zero exit (255)"
+_LOST_CODE = 255
+_LOST_CONTAINER = f"task: non-zero exit ({_LOST_CODE})"
 
 _AT_ONCE = 3.0
-"""Seconds within which a node notices all the containers that it has lost."""
+"""Seconds within which a node notices that its running containers are lost."""
+
+_STOPPED_WITHIN = 10.0
+"""Seconds within which it also reports those that it was to stop."""
 
 _REPLACED_BEFORE = 10.0
 """Seconds by which the successor of a crashed task never precedes the report of the crash."""
@@ -100,7 +104,13 @@ def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
 
 def _fell_with(other: Task, task: Task) -> bool:
     """Return whether a task that was long up on other secrets was lost at the same time."""
-    if not may_be_rebooted(other) or other.secret_ids == task.secret_ids:
+    if other.secret_ids == task.secret_ids:
+        return False
+    if may_be_rebooted(other):
+        tolerance = _AT_ONCE
+    elif other.state == "shutdown" and other.exit_code == _LOST_CODE:
+        tolerance = _STOPPED_WITHIN  # an update was stopping it, so it has no error
+    else:
         return False
     lifetime = min(other.seen, other.written) - other.created
-    return abs(other.seen - task.seen) <= _AT_ONCE and lifetime >= _UP_FOR_LONG
+    return abs(other.seen - task.seen) <= tolerance and lifetime >= _UP_FOR_LONG

@@ -317,6 +317,7 @@ class Task:
         slot: Its replica number, from 1; 0 for a task of a global service.
         created: When the swarm leader created it, by the leader's clock; 0 if unknown.
         rebooted: Whether it ended because its machine lost power or crashed.
+        exit_code: The exit code of its container, also if it was told to stop; 0 without one.
     """
 
     id: str
@@ -333,6 +334,7 @@ class Task:
     slot: int = 0
     created: float = 0.0
     rebooted: bool = False
+    exit_code: int = 0
 
     @property
     def place(self) -> tuple[int, str]:

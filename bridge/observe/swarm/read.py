@@ -530,6 +530,7 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
     """
     container = (raw.get("Spec") or {}).get("ContainerSpec") or {}
     status = raw["Status"]
+    container_status = status.get("ContainerStatus") or {}
     node = _text(raw.get("NodeID") or "")
     gone = node_ids is not None and node not in node_ids
     return Task(
@@ -543,7 +544,8 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         lost=bool(node) and (node in down or gone),
         seen=_seconds(status.get("Timestamp")),
         written=_seconds(raw.get("UpdatedAt")),
-        container=_text((status.get("ContainerStatus") or {}).get("ContainerID") or ""),
+        container=_text(container_status.get("ContainerID") or ""),
+        exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
         created=_seconds(raw.get("CreatedAt")),
     )

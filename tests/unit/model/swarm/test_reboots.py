@@ -36,6 +36,7 @@ NEXT = task("next", 1010)
 OLD = task("old", 0, 1000, code=0, secret="v1")
 OLD_REPORTED_AGAIN = replace(OLD, written=1009)
 BRIDGE = task("bridge", 0, 1010, secret="token", service_id="bridge")
+STOPPING = replace(task("old", 0, 1014, secret="v1"), state="shutdown", error="", exit_code=255)
 
 CASES = {
     "alone": ([LOST, NEXT], set()),
@@ -60,6 +61,8 @@ CASES = {
         [replace(BRIDGE, seen=1005, written=1005), LOST, NEXT],
         set(),
     ),
+    "the task that it replaces fell with it": ([STOPPING, LOST, NEXT], {"lost"}),
+    "that task has stopped as it should": ([replace(STOPPING, exit_code=143), LOST, NEXT], set()),
     "two services crash in step": ([replace(BRIDGE, created=1000), LOST, NEXT], set()),
     "two replicas lose their password": (
         [task("one", 0, 1010), task("two", 0, 1010, slot=2)],
