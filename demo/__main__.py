@@ -12,6 +12,8 @@ from rich.console import Console
 
 from demo.scene import CannotRun, Scene
 from demo.story import Story
+from tests.support.isolation import forget_host_settings
+from tests.support.processes import DidNotStart
 from tests.support.requirements import missing
 
 ROTATIONS = 3
@@ -22,7 +24,9 @@ ROTATIONS = 3
 def main(*, shell: bool) -> None:
     """Show rotations, deploys and a rollback; exit with 0 only if the containers confirm each."""
     console = Console(highlight=False)
-    problems = missing(engine=not os.environ.get("DOCKER_HOST"))
+    own_swarm = bool(os.environ.get("DOCKER_HOST"))
+    forget_host_settings(keep_docker=own_swarm)
+    problems = missing(engine=not own_swarm)
     if problems:
         console.print("The demo's servers cannot run here yet:")
         for problem in problems:
@@ -38,8 +42,8 @@ def main(*, shell: bool) -> None:
     except KeyboardInterrupt:
         console.print("Stopped.")
         code = 1
-    except CannotRun as error:
-        console.print(f"\n{error}", markup=False)
+    except (CannotRun, DidNotStart) as error:
+        console.print(f"\n{error}", markup=False, soft_wrap=True)
         code = 2
     finally:
         scene.close()

@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,12 +24,15 @@ from bridge.config import load
 from bridge.report.policy.rules import writes
 from tests.support.postgres import Postgres
 from tests.support.processes import ENDS_WITH_US, RunDirectory, eventually
-from tests.support.requirements import vault_binary
+from tests.support.requirements import static_busybox, vault_binary
 from tests.support.swarm import IMAGE, Engine, PrivateSwarm
 from tests.support.vault import VaultServer
 
 ROOT = Path(__file__).parents[1]
 MOUNT, PATH = "secret", "shop/db"
+
+_FAILED_STARTS = 3
+"""Failed tasks of one service after which a deploy is given up."""
 
 _LOGIN = """
 vault:
@@ -46,11 +50,10 @@ class CannotRun(Exception):
 
 
 def _has_static_busybox() -> bool:
-    if not (Path("/bin/busybox").exists() and shutil.which("ldd")):
+    if not (static_busybox().exists() and shutil.which("ldd")):
         return False
-    return bool(
-        subprocess.run(["ldd", "/bin/busybox"], capture_output=True, check=False).returncode
-    )
+    libraries = subprocess.run(["ldd", static_busybox()], capture_output=True, check=False)
+    return libraries.returncode != 0
 
 
 class Scene:
@@ -174,8 +177,13 @@ class Scene:
             if write.path.startswith(only):
                 self.vault.put(write.path, **dict(write.fields))
 
+    def _docker_settings(self) -> dict[str, str]:
+        if self._host:
+            return {"DOCKER_HOST": self._host}
+        return {"DOCKER_HOST": self.engine.host, "DOCKER_CONFIG": str(self.folder / ".docker")}
+
     def _docker(self, *arguments: str, **environ: str) -> subprocess.CompletedProcess[str]:
-        environ = {**os.environ, "DOCKER_HOST": self.engine.host, **environ}
+        environ = {**os.environ, **self._docker_settings(), **environ}
         command = ["docker", *arguments]
         return subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
 
@@ -199,6 +207,7 @@ class Scene:
     def deploy(self, *more: Path) -> None:
         """Deploy the stack, with further files after its own."""
         node = self.engine.call("GET", "/info")["Swarm"]["NodeID"]
+        earlier_tasks = {task["ID"] for task in self.engine.call("GET", "/tasks")}
         files = (f"--compose-file={file}" for file in (self._file, *more))
         command = ("stack", "deploy", "--resolve-image", "never", *files, self.stack)
         result = self._docker(
@@ -206,8 +215,20 @@ class Scene:
         )
         if result.returncode:
             raise CannotRun(f"docker stack deploy failed:\n{result.stderr}")
-        for service, count in self.replicas.items():
-            self.engine.wait_running(service, count)
+        for service in self.replicas:
+            eventually(partial(self._runs, service, earlier_tasks))
+
+    def _runs(self, service: str, earlier_tasks: set[str]) -> bool:
+        """Return whether all tasks run; raise ``CannotRun`` if Swarm keeps failing to start one."""
+        tasks = self.engine.call("GET", "/tasks", filters=json.dumps({"service": [service]}))
+        errors = [
+            task["Status"].get("Err", "")
+            for task in tasks
+            if task["ID"] not in earlier_tasks and task["Status"]["State"] in ("failed", "rejected")
+        ]
+        if len(errors) >= _FAILED_STARTS:
+            raise CannotRun(f"The tasks of {service} do not start: {errors[0]}")
+        return len(self.engine.tasks(service)) == self.replicas[service]
 
     def environ(self) -> dict[str, str]:
         """Return an environment in which `vault`, `docker` and `vault-bridge` use these servers.
@@ -224,7 +245,7 @@ class Scene:
             "HOME": str(self.folder),
             "VAULT_ADDR": self.vault.address,
             "VAULT_TOKEN": self.vault.token,
-            "DOCKER_HOST": self.engine.host,
+            **self._docker_settings(),
             **(self._database.environ() if self._database else {}),
         }
 

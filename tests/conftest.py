@@ -16,6 +16,7 @@ from bridge.model.swarm.engine_rights import RIGHTS
 from tests.selections import marks_of
 from tests.support.database import Database
 from tests.support.haproxy import FilteringProxy
+from tests.support.isolation import forget_host_settings
 from tests.support.lab import Lab
 from tests.support.nodes import MultiNodeSwarm
 from tests.support.postgres import Postgres
@@ -29,6 +30,8 @@ from tests.support.vault import VaultServer
 _TESTS = Path(__file__).parent
 _ENGINE_CRASH = "engine crash"
 
+forget_host_settings()
+
 settings.register_profile("noisy machines", deadline=None)
 settings.load_profile("noisy machines")
 
@@ -36,6 +39,7 @@ settings.load_profile("noisy machines")
 gc.set_threshold(20_000)
 
 _LONGEST_FIRST = (
+    "host",
     "docs",
     "compatibility",
     "model",
@@ -124,11 +128,11 @@ def run_directory() -> Iterator[Path]:
 
 @pytest.fixture(scope="session")
 def swarm(request: pytest.FixtureRequest, run_directory: Path) -> Iterator[Engine]:
-    """The engine that ``$DOCKER_HOST`` names, else a private one.
+    """The engine that ``$BRIDGE_TEST_DOCKER_HOST`` names, else a private one.
 
     If the bridge's image is tested, containers get the default seccomp filter, as in production.
     """
-    host = os.environ.get("DOCKER_HOST")
+    host = os.environ.get("BRIDGE_TEST_DOCKER_HOST")
     _require(engine=not host)
     filters = any(item.get_closest_marker("delivery") for item in request.session.items)
     engine = Engine(host) if host else PrivateSwarm(run_directory / "swarm", filters=filters)

@@ -51,7 +51,7 @@ def test_demo_on_a_pulled_image_leaves_nothing_behind(run_directory):
         settings = folder / "registry.yml"
         settings.write_text("{version: 0.1, storage: inmemory, http: {addr: '127.0.0.1:5000'}}")
         serve = [*swarm.in_own_network(), "docker-registry", "serve", str(settings)]
-        registry = Server(serve, folder / "registry.log", os.environ)
+        registry = Server(serve, folder / "registry.log", {"PATH": os.environ["PATH"]})
         try:
             run("docker", "tag", IMAGE, image, **environ)
             registry.wait_until(lambda: not run("docker", "push", image, **environ).returncode)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 
 import pytest
@@ -43,8 +42,7 @@ def test_userns_remap_is_named_and_its_remedy_works(site):  # noqa: F811
 @pytest.mark.engines
 def test_only_a_pushed_image_is_pinned_and_it_outlives_its_tag(site):  # noqa: F811
     tree = engine_of("sid", ROOT / ".engines")
-    path = f"PATH={tree}/usr/sbin:{tree}/usr/bin:{os.environ['PATH']}"
-    site = site(1, dockerd=("env", path, "dockerd", "--feature=containerd-snapshotter"))
+    site = site(1, dockerd=("dockerd", "--feature=containerd-snapshotter"), engine=tree)
     swarm, name = site.swarm, f"{Registry.ADDRESS}/ops/bridge:pushed"
 
     def deployed():

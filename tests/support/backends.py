@@ -5,7 +5,6 @@ They run as our user: changing the user would clear the signal that kills them w
 
 from __future__ import annotations
 
-import os
 import shutil
 import socket
 import subprocess
@@ -19,10 +18,9 @@ import pymysql
 import requests
 
 from tests.support.clients import HOST, AmqpClient, Client, LdapClient, MysqlClient, RedisClient
+from tests.support.isolation import PATH
 from tests.support.lab import ALONE
 from tests.support.processes import Server, free_port
-
-PATH = f"{os.environ['PATH']}:/usr/sbin"
 
 
 def installed(program: str) -> str | None:

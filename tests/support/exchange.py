@@ -10,6 +10,7 @@ from pathlib import Path
 import docker
 import requests
 
+from tests.support.isolation import PATH
 from tests.support.processes import eventually
 from tests.support.swarm import PrivateSwarm
 
@@ -53,7 +54,7 @@ class ExchangeableSwarm(PrivateSwarm):
 
     def _write(self, dockerd: str, path: str, environ: dict[str, str]) -> None:
         file, new = self.folder / "dockerd", self.folder / "dockerd.new"
-        values = {"PATH": f"{path}{os.environ['PATH']}", **environ}
+        values = {"PATH": f"{path}{PATH}", **environ}
         assignments = [f"{name}={shlex.quote(value)}" for name, value in values.items()]
         new.write_text(f'#!/bin/sh\n{" ".join(assignments)} exec {shlex.quote(dockerd)} "$@"\n')
         new.chmod(0o755)

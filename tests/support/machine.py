@@ -10,21 +10,44 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
 
 from image.collect import HOME
 from tests.support.images import pack_bridge
-from tests.support.processes import Server, eventually
+from tests.support.isolation import PATH, Cgroup
+from tests.support.processes import Server
 
 _SYSTEMD = Path("/lib/systemd/systemd")
 _PYTHON = Path("/usr/bin/python3")
 """The interpreter of units: they see no home directory, where another one may be."""
 
-_TREES = (Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup"))
-"""The possible roots of systemd's cgroups: its own hierarchy, or the unified one."""
+MOUNT_SYSTEM = """\
+mount -t proc proc proc
+mount --bind proc/sys proc/sys
+mount -o remount,bind,ro proc/sys
+mount -t sysfs -o ro sysfs sys
+mount -t tmpfs -o mode=0755 run run
+mount -t tmpfs -o mode=0755 devices dev
+mkdir dev/pts dev/shm
+mount -t devpts -o newinstance,ptmxmode=0666 terminals dev/pts
+mount -t tmpfs -o mode=1777 shared dev/shm
+ln -s pts/ptmx dev/ptmx
+for device in null zero full random urandom tty; do
+    touch dev/$device
+    mount --bind /dev/$device dev/$device
+done
+"""
+"""Mounts what systemd expects of a container, but for cgroups, in the working directory."""
 
-_BOOT = """\
+START_SYSTEMD = """\
+mkdir run/outside
+pivot_root . run/outside
+cd /
+umount -l /run/outside
+exec env -i container=tests PATH=/usr/sbin:/usr/bin /lib/systemd/systemd"""
+"""Makes the working directory the root, and becomes systemd; its options may follow."""
+
+_BOOT = f"""\
 for tree in /sys/fs/cgroup/systemd /sys/fs/cgroup; do
     [ -e "$tree/cgroup.procs" ] && break
 done
@@ -40,21 +63,9 @@ ln -sf "$4" "$2/space/changed$3/bin/python"
 layers="lowerdir=/,upperdir=$2/space/changed,workdir=$2/space/work"
 mount -t overlay -o "$layers" machine "$2/space/root"
 cd "$2/space/root"
-mount -t proc proc proc
-mount --bind proc/sys proc/sys
-mount -o remount,bind,ro proc/sys
-mount -t sysfs -o ro sysfs sys
-mount -t tmpfs -o mode=0755 run run
+rm -rf etc/systemd/system/*.wants  # no unit of this machine starts a second time
+{MOUNT_SYSTEM}
 mount -t tmpfs -o mode=1777 tmp tmp
-mount -t tmpfs -o mode=0755 devices dev
-mkdir dev/pts dev/shm
-mount -t devpts -o newinstance,ptmxmode=0666 terminals dev/pts
-mount -t tmpfs -o mode=1777 shared dev/shm
-ln -s pts/ptmx dev/ptmx
-for device in null zero full random urandom tty; do
-    touch dev/$device
-    mount --bind /dev/$device dev/$device
-done
 if [ "$6" = /sys/fs/cgroup ]; then
     mount -t cgroup2 cgroup sys/fs/cgroup
 else
@@ -64,11 +75,7 @@ else
 fi
 touch run/docker.sock
 mount --bind "$5" run/docker.sock
-mkdir run/outside
-pivot_root . run/outside
-cd /
-umount -l /run/outside
-exec env -i container=tests PATH=/usr/sbin:/usr/bin /lib/systemd/systemd --unit=basic.target
+{START_SYSTEMD} --unit=basic.target
 ' boot "$@" "$tree"
 """
 
@@ -105,10 +112,10 @@ class Machine:
             file = folder / "files" / path.lstrip("/")
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
-        self._name = f"vault-bridge-{os.getpid()}"
-        where = [self._name, str(folder), str(HOME), str(_PYTHON), socket]
+        self._cgroup = Cgroup()
+        where = [self._cgroup.name, str(folder), str(HOME), str(_PYTHON), socket]
         command = ["sh", "-euc", _BOOT, "boot", *where]
-        self._server = Server(command, folder / "log", os.environ)
+        self._server = Server(command, folder / "log", {"PATH": PATH})
         self._server.wait_until(self._is_up)
 
     def run(self, command: str, *, code: int | None = 0) -> str:
@@ -131,12 +138,4 @@ class Machine:
     def close(self) -> None:
         """Cut its power, and remove its cgroup."""
         self._server.kill()
-        eventually(self._is_gone)
-
-    def _is_gone(self) -> bool:
-        """Remove its cgroup; return whether it is gone, which takes until its processes are."""
-        (group,) = [tree / self._name for tree in _TREES if (tree / "cgroup.procs").exists()][:1]
-        for cgroup in (*sorted(group.rglob("*/"), reverse=True), group):
-            with suppress(OSError):
-                cgroup.rmdir()
-        return not group.exists()
+        self._cgroup.close()

@@ -8,7 +8,6 @@ whatever ends it, and with the last of them go links, mounts and data.
 
 from __future__ import annotations
 
-import os
 import subprocess
 from collections.abc import Iterable
 from contextlib import suppress
@@ -18,6 +17,7 @@ from typing import Any
 import docker
 import requests
 
+from tests.support.isolation import PATH, EngineServer
 from tests.support.processes import PATIENCE, Server, eventually
 from tests.support.swarm import Engine
 
@@ -37,7 +37,6 @@ exec sleep infinity
 _NODE = """\
 data=$1 name=$2 address=$3; shift 3
 hostname "$name"
-mount -t tmpfs run /run
 ip link set lo up
 switch() { nsenter --net="$data/switch" "$@"; }
 switch ip link add "$name" type veth peer name eth0 netns "$$"
@@ -96,6 +95,7 @@ class MultiNodeSwarm:
     Args:
         folder: For the sockets and logs; created here.
         dockerd: The command that starts an engine, with any options of its own.
+        engine: Tree of another engine's packages; the installed one if absent.
     """
 
     def __init__(
@@ -105,8 +105,10 @@ class MultiNodeSwarm:
         workers: int = 2,
         *,
         dockerd: Iterable[str] = ("dockerd",),
+        engine: Path | None = None,
     ) -> None:
         self._dockerd = tuple(dockerd)
+        self._tree = engine
         folder.mkdir()
         (folder / "data").mkdir()
         self.folder = folder
@@ -154,7 +156,7 @@ class MultiNodeSwarm:
                 *("sh", "-euc", _SWITCH, "switch", str(self.folder / "data"), str(up)),
             ],
             self.folder / "switch.log",
-            os.environ,
+            {"PATH": PATH},
         )
         server.wait_until(up.exists)
         return server
@@ -172,18 +174,14 @@ class MultiNodeSwarm:
 
     def _start_server(self, node: str) -> Server:
         data = self.folder / "data"
-        namespaces = ("--net", "--mount", "--uts", "--ipc", "--pid", "--cgroup", "--mount-proc")
-        return Server(
-            [
-                *("nsenter", f"--target={self._switch.process.pid}", "--net", "--mount"),
-                *("unshare", *namespaces, "--fork", "--kill-child=SIGKILL"),
-                *("sh", "-euc", _NODE, "node", str(data), node, self._address(node)),
-                *(*self._dockerd, f"--data-root={data}/{node}", "--exec-root=/run/docker"),
-                *("--pidfile=/run/docker.pid", f"--host={self._host(node)}"),
-                *("--shutdown-timeout=1", "--log-level=warn"),
-            ],
+        return EngineServer(
+            [*self._dockerd, f"--host={self._host(node)}"],
             self.folder / f"{node}.log",
-            {**os.environ, "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1"},
+            {"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1"},
+            data=data / node,
+            prepare=("sh", "-euc", _NODE, "node", str(data), node, self._address(node)),
+            within=("nsenter", f"--target={self._switch.process.pid}", "--net", "--mount"),
+            engine=self._tree,
         )
 
     def _join(self) -> None:

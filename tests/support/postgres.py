@@ -14,7 +14,7 @@ import psycopg
 from psycopg.sql import Composed
 
 from tests.support.application import LoginFailed, log_in
-from tests.support.processes import Server, free_port
+from tests.support.processes import DidNotStart, Server, free_port
 from tests.support.requirements import postgres_programs
 
 Row = tuple[Any, ...]
@@ -78,7 +78,7 @@ class Postgres:
             command, cwd=self.folder, env=_environ(), capture_output=True, text=True, check=False
         )
         if result.returncode:
-            raise RuntimeError(f"initdb: {result.stdout}{result.stderr}")
+            raise DidNotStart(f"initdb: {result.stdout}{result.stderr}")
         password.unlink()
 
     def start(self) -> None:
@@ -95,6 +95,7 @@ class Postgres:
         command = ["env", f"--chdir={self.folder}", *_as_user("--pdeathsig=QUIT")]
         command += [str(self._programs / "postgres"), "-D", str(self._data), *options]
         self._server = Server(command, self.folder / "log", _environ())
+        self._server.name = "PostgreSQL"
         self._server.wait_until(self.serves)
 
     def stop(self) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 PATIENCE = 300.0
@@ -25,6 +25,10 @@ ENDS_WITH_US = ("setpriv", "--pdeathsig", "KILL", "--") if shutil.which("setpriv
 
 RARELY_COLLECTED = {"GOGC": "400"}
 """Makes Go servers collect garbage four times less often, at the cost of memory."""
+
+
+class DidNotStart(RuntimeError):
+    """A server could not start; the message has its own error."""
 
 
 class RunDirectory:
@@ -60,6 +64,7 @@ class Server:
 
     def __init__(self, command: Sequence[str], log: Path, environ: Mapping[str, str]) -> None:
         self.log = log
+        self.name = Path(command[0]).name
         with log.open("ab") as output:
             self.process = subprocess.Popen(
                 [*ENDS_WITH_US, *command],
@@ -76,14 +81,15 @@ class Server:
         return self.process.poll() is None
 
     def wait_until(self, ready: Callable[[], bool], seconds: float = PATIENCE) -> None:
-        """Wait until it is ready; else raise ``RuntimeError`` with the tail of its log."""
-        try:
+        """Wait until it is ready; else raise ``DidNotStart`` with the tail of its log."""
+        with suppress(TimeoutError):
             eventually(lambda: not self.runs or ready(), seconds)
-        except TimeoutError:
-            self.kill()
-        if not self.runs:
-            log_tail = self.log.read_text(errors="replace")[-2000:]
-            raise RuntimeError(f"{self.process.args!r} did not start:\n{log_tail}")
+            if self.runs:
+                return
+        problem = "is not ready in time" if self.runs else "has exited"
+        self.kill()
+        log_tail = self.log.read_text(errors="replace")[-2000:]
+        raise DidNotStart(f"{self.name} {problem}. The end of {self.log}:\n{log_tail}")
 
     def kill(self) -> None:
         """Kill it and wait for its exit."""

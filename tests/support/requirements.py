@@ -8,6 +8,8 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests.support.isolation import PATH
+
 HAPROXY = "/usr/sbin/haproxy"
 DEBOOTSTRAP = "/usr/sbin/debootstrap"
 
@@ -25,7 +27,6 @@ _COMMANDS = {
     "nsenter": "util-linux",
     "ip": "iproute2",
     "iptables": "iptables",
-    "faketime": "faketime",
 }
 
 
@@ -59,7 +60,7 @@ def missing(
         instructions.append(f"run as root on Linux: {reason}")
     if engine:
         packages |= _absent(_COMMANDS)
-        if not Path("/bin/busybox").exists():
+        if not static_busybox().exists():
             packages.add("busybox-static")
     if postgres:
         packages |= _absent({"setpriv": _COMMANDS["setpriv"]})
@@ -78,7 +79,18 @@ def missing(
 
 def _absent(commands: Mapping[str, str]) -> set[str]:
     """Return the packages of those commands that are not there."""
-    return {package for command, package in commands.items() if not shutil.which(command)}
+    return {
+        package for command, package in commands.items() if not shutil.which(command, path=PATH)
+    }
+
+
+def static_busybox() -> Path:
+    """Return the one program of the tasks' image.
+
+    Where the host has a busybox that needs libraries, ``packages.sh`` unpacks a static one.
+    """
+    unpacked = Path(__file__).parents[2] / "build/busybox"
+    return unpacked if unpacked.exists() else Path("/bin/busybox")
 
 
 def postgres_programs() -> Path | None:

@@ -25,8 +25,10 @@ PasswordAuthentication no
 KbdInteractiveAuthentication no
 PermitRootLogin prohibit-password
 AllowTcpForwarding no
+PermitUserRC no
 LogLevel VERBOSE
 {more}
+SetEnv HOME={folder}
 """
 
 _CLIENT = """\
@@ -86,7 +88,7 @@ class SshServer:
         config = self.folder / "sshd_config"
         config.write_text(_SERVER.format(port=self.port, folder=self.folder, more=more))
         command = ["/usr/sbin/sshd", "-D", "-e", "-f", str(config)]
-        self._server = Server(command, self.folder / "log", os.environ)
+        self._server = Server(command, self.folder / "log", {})
         self._server.wait_until(self._answers)
 
     def _answers(self) -> bool:

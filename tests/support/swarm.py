@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import io
 import json
-import os
 import re
 import subprocess
 import tarfile
@@ -21,7 +20,9 @@ import docker
 import requests
 
 from bridge.errors import BridgeError
-from tests.support.processes import RARELY_COLLECTED, Server, eventually
+from tests.support.isolation import EngineServer
+from tests.support.processes import DidNotStart, Server, eventually
+from tests.support.requirements import static_busybox
 
 Json = dict[str, Any]
 
@@ -35,7 +36,7 @@ SLEEP = 'trap "exit 0" TERM; sleep 99999 & wait'
 SLEEPER = ["sh", "-c", SLEEP]
 _NANO = 1_000_000_000
 
-_START = """\
+_PREPARE = """\
 hostname vault-bridge-test
 ip link set lo up
 ip link add eth0 type bridge
@@ -43,27 +44,8 @@ ip addr add 10.123.0.1/24 dev eth0
 ip link set eth0 up
 ip route add default via 10.123.0.254
 mount -t tmpfs -o mode=0711 engine "$1"
-cat >"$1/containerd.toml" <<TOML
-version = 2
-root = "$1/containerd"
-state = "$1/containerd-state"
-disabled_plugins = ["io.containerd.grpc.v1.cri"]
-[grpc]
-address = "$1/containerd.sock"
-[debug]
-level = "warn"
-[plugins."io.containerd.gc.v1.scheduler"]
-pause_threshold = 0.0
-TOML
-containerd --config "$1/containerd.toml" &
-until [ -S "$1/containerd.sock" ]; do sleep 0.02; done
 shift
 exec "$@"
-"""
-"""Starts the engine with a containerd whose garbage collector is not scheduled by duration.
-
-By default containerd plans its next collection fifty times as late as the latest one took. At a
-fifth of a millisecond, it checks a hundred times a second whether one is due.
 """
 
 _CRASH_SECONDS = 10
@@ -130,7 +112,7 @@ class Engine:
         """Make an image of the host's static busybox: no registry is needed."""
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tree:
-            tree.add("/bin/busybox", "bin/busybox")
+            tree.add(static_busybox().resolve(), "bin/busybox")
             for applet in _APPLETS.split():
                 link = tarfile.TarInfo(f"bin/{applet}")
                 link.type, link.linkname = tarfile.SYMTYPE, "busybox"
@@ -434,38 +416,42 @@ class PrivateSwarm(Engine):
 
     def _init_swarm(self) -> None:
         self.import_busybox()
+        self._run_a_container()
         self.call(
             "POST",
             "/swarm/init",
             {"AdvertiseAddr": self.ADDRESS, "ListenAddr": f"{self.ADDRESS}:2377"},
         )
 
+    def _run_a_container(self) -> None:
+        """Raise ``DidNotStart`` if none can run: Swarm would retry each task for ever."""
+        container = {"Image": IMAGE, "Cmd": ["true"], "HostConfig": {"NetworkMode": "none"}}
+        try:
+            self.call("POST", "/containers/create", container, name="probe")
+            self.call("POST", "/containers/probe/start")
+        except docker.errors.APIError as error:
+            self.close()
+            raise DidNotStart(f"The Docker engine runs no container: {error.explanation}") from None
+        self.call("POST", "/containers/probe/wait")
+        self.call("DELETE", "/containers/probe", force=True)
+
     def _start(self) -> Server:
         data = self.folder / "data"
-        environ = {**os.environ, **RARELY_COLLECTED}
+        environ = {}
         if not self._pulls:
             environ["DOCKER_SERVICE_PREFER_OFFLINE_IMAGE"] = "1"
-        options = []
+        options = [f"--host=unix://{self._socket}", "--bridge=none"]
         if not self._filters:
             allows_all = self.folder / "seccomp.json"
             allows_all.write_text('{"defaultAction": "SCMP_ACT_ALLOW"}')
             options.append(f"--seccomp-profile={allows_all}")
-        dockerd = "dockerd"
-        if self._engine:
-            dockerd = str(self._engine / "usr/sbin/dockerd")
-            environ["PATH"] = f"{self._engine}/usr/sbin:{self._engine}/usr/bin:{environ['PATH']}"
-        namespaces = ["--net", "--mount", "--uts", "--ipc", "--pid", "--mount-proc"]
-        server = Server(
-            [
-                *("unshare", *namespaces, "--fork", "--kill-child=SIGKILL"),
-                *("sh", "-euc", _START, "start", str(data), *self._command(dockerd)),
-                *(f"--data-root={data}/root", f"--exec-root={data}/exec"),
-                *(f"--pidfile={data}/pid", f"--host=unix://{self._socket}"),
-                f"--containerd={data}/containerd.sock",
-                *("--shutdown-timeout=1", "--log-level=warn", "--bridge=none", *options),
-            ],
+        server = EngineServer(
+            [*self._command("dockerd"), *options],
             self.folder / "log",
             environ,
+            data=data,
+            prepare=("sh", "-euc", _PREPARE, "prepare", str(data)),
+            engine=self._engine,
         )
         server.wait_until(self._answers)
         return server
@@ -533,6 +519,7 @@ class PrivateSwarm(Engine):
     def start_anew(self) -> None:
         """Replace an engine that has crashed with an empty one, at the same address."""
         super().close()
+        self.kill()
         self._server.log.unlink()
         self._server = self._start()
         self.connect()
