@@ -1,12 +1,17 @@
-# All commands for developers. They first create the virtual environment, from the locked versions.
+# All commands for developers. Each first checks Python, installs the system packages that it uses,
+# and creates the virtual environment from the locked versions.
 
-# The system's Python where it will do: the tests of systemd need its version, and distributions build it
-# with optimisations that pyenv leaves out.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
+# The first Python that is new enough. The system's comes first: the tests of systemd need its version, and
+# distributions build it with optimisations that pyenv leaves out.
+ifndef PYTHON
+PYTHON := $(shell for module in ensurepip sys; do \
+	for python in /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11 $(realpath $(VENV)/bin/python); do \
+	$$python -c "import tomllib, $$module" 2>/dev/null && echo $$python && exit; done; done; echo python3)
+endif
+PACKAGES := PYTHON=$(PYTHON) sh tests/support/packages.sh
 BIN := $(VENV)/bin
-PIP_STAMP := $(VENV)/.python
-STAMP := $(VENV)/.installed
+STAMP := $(VENV)/.python
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
 # when it is free.
 PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
@@ -23,19 +28,18 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools backends test-backends acceptance test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image clean
+.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools test-backends acceptance test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
-$(STAMP): requirements/dev.txt pyproject.toml tests/support/packages.sh
-	@sh tests/support/packages.sh
-	@$(MAKE) --silent $(PIP_STAMP)
-	@touch $@
+# `needs-LIST` is the virtual environment, and the system packages that packages.sh lists under that name.
+needs-%:
+	@$(PACKAGES) $*
+	@$(MAKE) --silent $(STAMP)
 
-$(PIP_STAMP): requirements/dev.txt pyproject.toml
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Python 3.11 or newer is needed; name one with PYTHON=..." >&2; exit 1; }
+$(STAMP): requirements/dev.txt pyproject.toml
+	@$(PACKAGES) python
 	@echo "Creating the virtual environment $(VENV) ..."
 	@$(PYTHON) -m venv $(VENV)
 	@echo "Downloading and installing $$(grep -c == requirements/dev.txt) Python packages there ..."
@@ -44,15 +48,13 @@ $(PIP_STAMP): requirements/dev.txt pyproject.toml
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@touch $@
 
-setup: $(STAMP) ## Install missing system packages (as root on Debian or Ubuntu) and the virtual environment
-	@echo "Everything is installed."
+setup: needs-test ## Install what `make test` needs: the virtual environment and, as root on Debian or Ubuntu, system packages
 
 demo: ## Watch three rotations, a redeploy and a rollback on real servers; about two minutes
 playground: ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
 demo playground:
-	@sh demo/requirements.sh $(PYTHON)
-	@[ -n "$$DOCKER_HOST" ] || sh tests/support/packages.sh $@
-	@$(MAKE) --silent $(PIP_STAMP)
+	@sh demo/requirements.sh
+	@$(MAKE) --silent needs-$@
 	@$(BIN)/python -m demo $(if $(filter playground,$@),--shell)
 
 quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a minute
@@ -61,18 +63,18 @@ quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a min
 quick-tests: $(STAMP)
 	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow"
 
-test: $(STAMP) ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
+test: needs-test ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
-main-tests: $(STAMP)
+main-tests: needs-test
 	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model \
 		-m "main_feature or ($(SHORT) and not servers)"
 
-test-servers: $(STAMP) ## Run the other tests of the bridge and its commands on real servers
+test-servers: needs-clocks ## Run the other tests of the bridge and its commands on real servers
 	$(PYTEST) --ignore tests/unit --ignore tests/model -m "$(SHORT) and servers and not main_feature"
 
-unit: $(STAMP) ## Run all unit tests
+unit: needs-unit ## Run all unit tests
 	$(BIN)/python -m pytest -n auto tests/unit
 
 collected: $(STAMP)
@@ -91,7 +93,7 @@ types: $(STAMP) ## Check the types
 contracts: $(STAMP) ## Check which layer imports which
 	$(BIN)/lint-imports
 
-house: $(STAMP) ## Check the complexity of the code, and the branch coverage of the core
+house: needs-house ## Check the complexity of the code, and the branch coverage of the core
 	$(BIN)/python -m pytest -q tests/house
 	@$(BIN)/coverage erase
 	$(BIN)/coverage run -m pytest -q -n auto $(CORE)
@@ -101,32 +103,29 @@ house: $(STAMP) ## Check the complexity of the code, and the branch coverage of 
 test-models: $(STAMP) ## Check the invariants on fake servers, with scripted and a few random sequences of faults
 	$(PYTEST) -n auto tests/model
 
-test-delivery: recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
+test-delivery: needs-delivery recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
 	$(PYTEST) -m "delivery and not acceptance and not main_feature"
 
 ON_GUARD ?= tests/integration/test_rotation.py \
 	tests/integration/test_failure.py::test_failed_takeover_rolls_back_to_the_hand_made_secret \
 	tests/integration/test_aliases.py::test_a_hand_made_secret_is_replaced_only_after_adopt \
 	tests/integration/test_several_files.py::test_files_move_fail_and_are_pruned_together
-test-guard: $(STAMP) ## Run a few rotations behind the guard, where any refusal is a failure
+test-guard: needs-servers ## Run a few rotations behind the guard, where any refusal is a failure
 	BRIDGE_TEST_GUARD=1 $(PYTEST) -n 4 $(ON_GUARD)
 
 MOTO := build/moto
-$(MOTO)/.installed: requirements/moto.txt
+$(MOTO)/.installed: requirements/moto.txt | $(STAMP)
 	@echo "Installing moto, a mock of AWS, in $(MOTO) ..."
 	@$(PYTHON) -m venv $(MOTO)
 	@$(MOTO)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r $<
 	@touch $@
 
-backends: $(STAMP) $(MOTO)/.installed
-	@sh tests/support/packages.sh backends
-
 # On both servers: only HashiCorp Vault has the LDAP and AWS engines built in.
-test-backends: backends ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP, nginx, Java and a mock of AWS, which it installs
+test-backends: needs-backends $(MOTO)/.installed ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP, nginx, Java and a mock of AWS, which it installs
 	$(PYTEST) -m backends tests/backends
 	@$(MAKE) --no-print-directory test-vault ON_VAULT="-m backends tests/backends"
 
-acceptance: backends recipe-tools ## Run all tests in their long form
+acceptance: needs-acceptance recipe-tools ## Run all tests in their long form
 	$(BIN)/python -m pytest -m alone
 	$(PYTEST) -m "not alone" --timeout 1800
 
@@ -144,35 +143,37 @@ $(TOFU):
 	@micromamba create --quiet --yes --prefix $(CURDIR)/build/tofu --channel conda-forge opentofu terraform-provider-vault >/dev/null
 
 # What two tests of docs/how-to/recipes.md need. Without micromamba they are skipped, or fail with CI=true.
-recipe-tools: $(STAMP) $(MOTO)/.installed $(if $(shell command -v micromamba),$(HASHICORP) $(TOFU))
+recipe-tools: $(MOTO)/.installed $(if $(shell command -v micromamba),$(HASHICORP) $(TOFU))
 
 ON_VAULT ?= tests/backends tests/contract tests/integration tests/cli
 OWN_VAULT := $(if $(VAULT_VERSION),,$(BRIDGE_TEST_VAULT))
 test-vault: export BRIDGE_TEST_VAULT := $(or $(OWN_VAULT),$(CURDIR)/$(HASHICORP))
-test-vault: $(STAMP) $(if $(OWN_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server: the newest, or VAULT_VERSION
+test-vault: needs-clocks $(if $(OWN_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server: the newest, or VAULT_VERSION
 	$$BRIDGE_TEST_VAULT version
 	$(PYTEST) $(ON_VAULT)
 
 IMAGE_PYTHON := build/python3.13
-test-python: $(STAMP) $(HASHICORP) ## Run TLS, templates and a rotation under Python 3.13, which the image has
-	@[ -d $(IMAGE_PYTHON) ] || micromamba create --quiet --yes --prefix $(CURDIR)/$(IMAGE_PYTHON) --channel conda-forge python=3.13 >/dev/null
+$(IMAGE_PYTHON):
+	@echo "Downloading Python 3.13 ..."
+	@micromamba create --quiet --yes --prefix $(CURDIR)/$@ --channel conda-forge python=3.13 >/dev/null
+
+test-python: needs-clocks $(HASHICORP) $(IMAGE_PYTHON) ## Run TLS, templates and a rotation under Python 3.13, which the image has
 	@$(MAKE) --no-print-directory test-vault PYTHON=$(IMAGE_PYTHON)/bin/python VENV=build/venv3.13 \
 		ON_VAULT="-n 3 -m 'not acceptance' tests/integration/test_behind_proxy.py tests/unit/servers/swarm/test_connection.py tests/unit/model/content"
 
-test-engines: $(STAMP) ## Check rolls, aliases and image pins on the newest engines in Debian
+test-engines: needs-engines ## Check rolls, aliases and image pins on the newest engines in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py
 	$(BIN)/python -m pytest -m engines tests/integration/test_deploy_loop.py tests/docs/test_hosts_page.py
 
-test-machines: $(PIP_STAMP) ## Rotate through the routing mesh of two emulated machines, and pull their plugs; needs all processors
-	@sh tests/support/packages.sh machines
+test-machines: needs-machines ## Rotate through the routing mesh of two emulated machines, and pull their plugs; needs all processors
 	$(BIN)/python -m tests.machines
 
 SEED ?= 1
 DURATION ?= 900
-chaos: $(STAMP) ## Run DURATION seconds of faults, drawn from SEED, on three managers; judge the bridge from outside
+chaos: needs-servers ## Run DURATION seconds of faults, drawn from SEED, on three managers; judge the bridge from outside
 	@$(BIN)/python -m tests.chaos --seed $(SEED) --duration $(DURATION)
 
-bench: $(STAMP) ## Measure what the bridge costs, and that no request or login fails during a rotation
+bench: needs-servers ## Measure what the bridge costs, and that no request or login fails during a rotation
 	@$(BIN)/python -m tests.bench
 	@echo
 	@$(BIN)/python -m tests.bench.zero_downtime
@@ -188,11 +189,13 @@ bench: $(STAMP) ## Measure what the bridge costs, and that no request or login f
 docs: $(STAMP) ## Generate the reference pages
 	@$(BIN)/python docs/generate.py
 
-docs-picture: $(STAMP) ## Take the picture of the status page again; needs chromium
+docs-picture: needs-picture ## Take the picture of the status page again
 	@$(BIN)/python -m docs.status_picture
 
 SITE := build/site-tools
 docs-site: ## Build the documents as a site, in build/site; broken links are errors
+	@$(PACKAGES) python
+	@echo "Installing MkDocs in $(SITE) ..."
 	@$(PYTHON) -m venv $(SITE)
 	@$(SITE)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/site.txt
 	@NO_MKDOCS_2_WARNING=1 $(SITE)/bin/mkdocs build --strict --quiet
@@ -217,9 +220,11 @@ IMAGE ?= vault-swarm-bridge:$(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' brid
 BUILT := build/image
 TOOLS := $(BUILT)/tools
 image: ## Build the image; its base's digest and its bill of materials go to build/image
+	@$(PACKAGES) python
 	@rm -rf $(BUILT)
 	@mkdir -p $(BUILT)/wheels
 	@sh image/base.sh $(BASE) >$(BUILT)/base
+	@echo "Installing the tools for the wheel and the bill of materials in $(TOOLS) ..."
 	@$(PYTHON) -m venv $(TOOLS)
 	@$(TOOLS)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/image.txt
 	@$(TOOLS)/bin/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation \

@@ -1,14 +1,11 @@
 #!/bin/sh
-# Checks what the demo needs, before anything is installed. Its argument is the Python to use.
+# Checks what the demo needs, before anything is installed.
 set -eu
 
 refuse() {
 	printf '%s\n' "$@" >&2
 	exit 2
 }
-
-"$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
-	refuse "The demo needs Python 3.11 or newer; name one with PYTHON=..."
 
 if [ -z "${DOCKER_HOST:-}" ]; then
 	[ "$(id -u) $(uname)" = "0 Linux" ] || refuse \
@@ -23,4 +20,3 @@ docker version >/dev/null ||
 	refuse "No engine answers at $DOCKER_HOST. Correct DOCKER_HOST, or unset it and run: sudo make demo"
 [ "$(docker info --format '{{.Swarm.ControlAvailable}}')" = true ] ||
 	refuse "$DOCKER_HOST is not a swarm manager. Name a manager, or on a test machine run: docker swarm init"
-"$1" -c 'import ensurepip' 2>/dev/null || refuse "The demo needs Python's venv: install python3-venv."

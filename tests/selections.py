@@ -55,6 +55,8 @@ SLOW_UNIT_TESTS = frozenset(
         # They start the program again and again.
         "cli/test_completion.py",
         "test_forks.py",
+        # They run Docker's command line, and `make quick` needs no system package.
+        "config/test_docker_context.py",
     )
 )
 """The files in ``tests/unit`` that `make quick` leaves to `make test`."""
