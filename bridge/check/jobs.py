@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from bridge.decide.rollout.jobs import advice_for_held
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
@@ -30,8 +31,13 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
 
 
 def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Finding]:
-    """Warn if Swarm would roll a worker back for exiting; ``raw`` is its service as listed."""
+    """Report how a rollout affects a worker's runs; ``raw`` is its service as listed."""
     service = history.service
+    message = (
+        "a rotation stops its present run, and starts another at once: a run must be safe to"
+        " interrupt and to repeat, or `rollout.windows` must avoid it"
+    )
+    yield Finding(Level.NOTE, service.name, message)
     if (raw["Spec"].get("UpdateConfig") or {}).get("FailureAction") != "rollback":
         return
     runs = [run for runs in history.runs_by_slot() for run in runs]
@@ -46,8 +52,10 @@ def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Findi
 
 def _rerun_message(service: Service) -> str:
     message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
-    if not service.stack:
-        return f"{message}: it runs again when you scale it up"
+    if service.scheduled and service.starts_from_zero:
+        return f"{message}: swarm-cronjob runs it again when it is due"
+    if not service.starts_from_zero:
+        return f"{message}: it runs again only when its count is raised, not by `--force` alone"
     if service.replicated_job:
         return f"{message}: the next deploy runs it again, as every deploy does"
     return f"{message}, which removes its tasks and their logs: the next deploy runs it again"
@@ -55,19 +63,9 @@ def _rerun_message(service: Service) -> str:
 
 def _hold_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
     message = (
-        f"this job names the alias {', '.join(aliases)} and holds its switch, so after a rotation"
-        " each deploy brings the former value back"
+        f"it names the alias {', '.join(aliases)} and holds its switch, so after a rotation each"
+        " deploy brings the former value back"
     )
     if any(secret.leased or secret.content.lease for secret in aliases.values()):
         message += ", even an expired credential"
-    if not service.has_count:
-        return (
-            f"{message}: `rollout.on_finished_job` cannot scale a global job to 0, so remove it"
-            " once it has run"
-        )
-    if service.always_restarts:
-        return f"{message}: Swarm restarts it, so it never finishes; give it `kind: worker`"
-    return (
-        f"{message}: set `rollout.on_finished_job: scale_to_zero`, with which the next deploy runs"
-        " it again"
-    )
+    return f"{message}; {advice_for_held(service)}"

@@ -16,6 +16,7 @@ from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
+from bridge.decide.rollout.jobs import advice_for_held
 from bridge.decide.services.files import files_of
 from bridge.decide.services.workers import seems_a_worker
 from bridge.decide.versions.adoption import never_adopted
@@ -333,11 +334,9 @@ def _check_mapping(
     where = _mapping_location(secret, mapping)
     if service.stays_held:
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
-        if service.has_count:
-            message += " without `on_finished_job: scale_to_zero`"
         if secret.leased or secret.content.lease:
-            message += "; update it yourself after each rotation, or its credential expires"
-        yield Finding(Level.WARNING, where, message)
+            message += ", and its credential expires unless you update it after each rotation"
+        yield Finding(Level.WARNING, where, f"{message}; {advice_for_held(service)}")
         return
     yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
     own = {version.id for version in view.mirrors_of(instance, secret.name)}

@@ -84,9 +84,6 @@ def convert(
     Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
 
-    Each job, such as a migration, gets `on_finished_job: scale_to_zero`, so that it holds no
-    rotation.
-
     The result is a file for `include`, or the `secrets` of a configuration. A Compose file does not
     contain the paths in Vault, so correct them.
     """

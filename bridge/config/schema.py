@@ -342,7 +342,8 @@ class Rollout(Model):
     """Whether a service is restarted for a new KV version that changes none of its files."""
     on_finished_job: OnFinishedJob = "hold"
     """An update would run a finished job again. `hold` leaves it on its version, which stays in
-    use. `scale_to_zero` updates it and sets its count to 0, so that it runs at the next deploy."""
+    use. `scale_to_zero` updates it and sets its count to 0. Set here, that applies only to jobs
+    that a deploy or swarm-cronjob starts again."""
     services: dict[ServicePattern, ServiceKeys] = {}
     """`kind` and `on_finished_job` for services that no secret lists, by service name or pattern.
     For each key, the first match applies.

@@ -19,10 +19,10 @@ class ServiceKeys(Model):
 
     kind: Literal["server", "worker", "job"] | None = None
     """A `server` stays up. A `worker`, such as a timer, exits with 0 and is restarted. A `job` runs
-    to its end, and must not be run again. Default: detected from the service and its tasks.
+    to its end, and must not be run again. Default: by its mode, restart policy and tasks.
     """
     on_finished_job: OnFinishedJob | None = None
-    """Overrides `rollout.on_finished_job`."""
+    """Overrides `rollout.on_finished_job`, and applies whatever starts the job."""
 
 
 def service_rules(

@@ -35,6 +35,8 @@ def first_task_marks(
         service, version = rollout.service, rollout.bindings[target.secret.name].current
         if version is None or not _awaits_verdict(rollout, version):
             continue
+        if service.completed and not service.is_job:
+            continue  # it may be a finished job, which a rollback would run again
         if not service.exits:
             by, failure = By.SUSPECT, _server_failure(rollout, version)
         elif has_server and service.name not in untried_by(version, target.secret, context.swarm):

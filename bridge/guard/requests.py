@@ -10,7 +10,7 @@ from bridge.model.versions.labels import PREFIX
 
 _T = TypeVar("_T")
 
-COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "MaxConcurrent"}
+COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "TotalCompletions"}
 """The key of a service's count, by its mode. The global modes have none."""
 
 
@@ -62,7 +62,9 @@ def references_in(spec: object) -> list[Reference]:
 
 
 def count_in(spec: object) -> int | None:
-    """Return how many tasks a spec runs at a time; None if it gives no count."""
+    """Return how many tasks a spec runs; None if it gives no count."""
+    if field(spec, dict, "Mode", "ReplicatedJob").get("MaxConcurrent") == 0:
+        return 0  # release 0.2.0 scaled a job in this way
     for mode, key in COUNTS.items():
         if field(spec, dict, "Mode", mode).get(key) is not None:
             return field(spec, int, "Mode", mode, key)

@@ -10,7 +10,7 @@ from typing import Any
 
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import CRONJOB, STACK
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import ACCESSOR, INSTANCE, LEASE, PREFIX
 
@@ -39,6 +39,11 @@ def _whole(*keys: str) -> Json:
 
 def _with_stack(labels: Mapping[str, str]) -> dict[str, str]:
     return bridge_labels(labels) | ({STACK: labels[STACK]} if STACK in labels else {})
+
+
+def _with_starters(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the bridges' labels, and those that say what starts a job."""
+    return _with_stack(labels) | ({CRONJOB: labels[CRONJOB]} if CRONJOB in labels else {})
 
 
 def _has_test(test: list[str]) -> list[str]:
@@ -72,13 +77,13 @@ _SECRET = _OBJECT | {"Spec": {"Name": True, "Labels": _with_stack, "Templating":
 _SERVICE = _OBJECT | {
     "Spec": {
         **_whole("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
-        "Labels": _with_stack,
+        "Labels": _with_starters,
         "TaskTemplate": {
-            "RestartPolicy": True,
+            **_whole("RestartPolicy", "ForceUpdate"),
             "ContainerSpec": {"Secrets": True, "Healthcheck": {"Test": _has_test}},
         },
     },
-    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES},
+    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _whole("ForceUpdate")},
     "UpdateStatus": _whole("State", "StartedAt", "CompletedAt") | {"Message": mask_engine_text},
     "ServiceStatus": True,
 }

@@ -21,10 +21,9 @@ from bridge.setup.stack_file import Stack, StackReference, StackSecret, resolved
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
 _DOCKER_NAME = re.compile(r"(?=.{1,64}\Z)[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", re.ASCII)
 
-_SCALE_TO_ZERO = re.compile(r"^ +(?:- )?on_finished_job: scale_to_zero$", re.MULTILINE)
 _HEAD = """\
-# A finished job blocks the rotation of its secrets, unless it has `on_finished_job: scale_to_zero`.
-# To set that for all jobs, including future ones, put it under `rollout` in the main file.
+# A finished job blocks the rotation of its secrets, unless the main file has
+# `rollout: {on_finished_job: scale_to_zero}`, which `init` writes.
 """
 
 
@@ -46,9 +45,7 @@ class Converted:
     @property
     def text(self) -> str:
         """The section as a file to include, with comments."""
-        section = dump({"secrets": self.secrets})
-        comment = "# update a finished job at 0 replicas; the next deploy runs it again"
-        return _HEAD + _SCALE_TO_ZERO.sub(rf"\g<0>  {comment}", section)
+        return _HEAD + dump({"secrets": self.secrets})
 
 
 def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = True) -> Converted:
@@ -171,11 +168,10 @@ def _file_fields(reference: StackReference, notes: list[Problem]) -> dict[str, s
 
 
 def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[str, str]) -> None:
-    """Add one file of a stack's service; the first entry also has the service's own keys."""
+    """Add one file of a stack's service."""
     service = f"{stack.name}_{key}"
     if service not in services:
-        job_keys = {"on_finished_job": "scale_to_zero"} if stack.may_finish(key) else {}
-        services[service] = file | job_keys
+        services[service] = file
     elif isinstance(services[service], list):
         services[service].append(file)
     else:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -70,7 +69,6 @@ class Stack:
     Attributes:
         name, version: The top-level keys; empty where absent.
         notes: Warnings about entries that Docker reads differently than they appear.
-        run_settings: The settings of each service that tell whether it is a job.
     """
 
     name: str = ""
@@ -78,7 +76,6 @@ class Stack:
     secrets: dict[str, StackSecret] = field(default_factory=dict)
     services: dict[str, list[StackReference]] = field(default_factory=dict)
     notes: list[Problem] = field(default_factory=list)
-    run_settings: dict[str, dict[str, str]] = field(default_factory=dict, kw_only=True)
 
     def add(
         self,
@@ -98,20 +95,6 @@ class Stack:
             references = file.references(definition, ("services", service))
             earlier = self.services.get(service)
             self.services[service] = self._merged(earlier, references) if earlier else references
-            settings = _run_settings(definition, environ)
-            self.run_settings[service] = self.run_settings.get(service, {}) | settings
-
-    def may_finish(self, service: str) -> bool:
-        """Return whether a service has a count of tasks that may finish, as a migration does."""
-        settings = self.run_settings.get(service, {})
-        mode = settings.get("mode", "replicated")
-        if mode != "replicated":
-            return mode == "replicated-job"
-        if settings.get("condition") == "none":
-            return True
-        # Of `restart`, which applies without a `restart_policy`, Docker reads "no" as the default.
-        condition = settings.get("condition") or settings.get("restart", "")
-        return condition.startswith("on-failure") and "serves" not in settings
 
     def _merged(
         self, earlier: list[StackReference], later: list[StackReference]
@@ -221,30 +204,6 @@ class _File:
             message = f"Docker reads {text} as a decimal number here, which is the mode 0{bits:o}"
             self.notes.append(self.problem(at, message))
         return f"0{bits:03o}"
-
-
-def _run_settings(service: object, environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the settings that a service's definition gives. Docker reports any invalid ones."""
-    written = {
-        "mode": _nested(service, "deploy", "mode"),
-        "condition": _nested(service, "deploy", "restart_policy", "condition"),
-        "restart": _nested(service, "restart"),
-    }
-    settings = {}
-    for name, value in written.items():
-        with suppress(ValueError):
-            if isinstance(value, str) and (text := interpolate(value, environ)):
-                settings[name] = text
-    test = _nested(service, "healthcheck", "test")
-    if _nested(service, "ports") or (test and test != ["NONE"]):
-        settings["serves"] = "true"
-    return settings
-
-
-def _nested(value: object, *keys: str) -> object:
-    for key in keys:
-        value = value.get(key) if isinstance(value, Mapping) else None
-    return value
 
 
 _TRUE = frozenset(("true", "yes", "y", "on"))

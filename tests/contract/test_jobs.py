@@ -1,4 +1,4 @@
-"""The models' assumptions about jobs of both forms, and about a restart delay."""
+"""The models' assumptions about jobs of all forms, and about a restart delay."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import pytest
 
 from tests.contract.sides import is_finished
 from tests.support.fakes import HASTY
-from tests.support.fakes.store import with_count
+from tests.support.fakes.store import forced, with_count
 
 pytestmark = pytest.mark.delivery
 
 FORMS = {
     "restart: none": ({"Condition": "none"}, False),
+    "on-failure": ({"Condition": "on-failure", "Delay": 0}, False),
     "replicated-job": ({"Condition": "on-failure", "Delay": 0}, True),
 }
 HOUR = 3600 * 10**9
@@ -42,7 +43,7 @@ def finished_job(side, form):
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_a_finished_job_that_is_scaled_to_0_runs_only_at_the_next_deploy(side, form):
+def test_a_finished_job_that_is_scaled_to_0_runs_only_when_its_count_is_raised(side, form):
     _, is_replicated_job = FORMS[form]
     service = finished_job(side, form)
     (task,) = side.tasks(service)
@@ -54,9 +55,13 @@ def test_a_finished_job_that_is_scaled_to_0_runs_only_at_the_next_deploy(side, f
     assert side.holders(service, "two") == []
     assert side.state(service) is None
     (listed,) = side.client.services([service])
-    assert listed["ServiceStatus"]["DesiredTasks"] == 0
+    assert listed["ServiceStatus"]["DesiredTasks"] == is_replicated_job
     # Only a replicated job keeps its finished tasks.
     assert len(side.tasks(service)) == is_replicated_job
+
+    side.edit(service, lambda spec: spec.update(forced(spec)))
+    side.pass_by()
+    assert side.holders(service, "two") == []
 
     rewrite(side, service, "two", 1)
     side.until(lambda: ("two",) in completed(side, service))
@@ -65,7 +70,7 @@ def test_a_finished_job_that_is_scaled_to_0_runs_only_at_the_next_deploy(side, f
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_only_a_replicated_job_runs_again_at_any_write_and_both_for_a_new_secret(side, form):
+def test_only_a_replicated_job_runs_again_at_any_write_and_all_for_a_new_secret(side, form):
     _, is_replicated_job = FORMS[form]
     service = finished_job(side, form)
     side.edit(service, lambda _spec: None)

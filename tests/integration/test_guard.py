@@ -84,13 +84,14 @@ def test_a_count_changes_only_to_zero_for_a_job_and_with_its_references(lab: Lab
     def replicas(count: int) -> dict[str, Any]:
         return {"Replicated": {"Replicas": count}}
 
-    def job(count: int, completions: int = 3) -> dict[str, Any]:
-        return {"ReplicatedJob": {"MaxConcurrent": count, "TotalCompletions": completions}}
+    def job(count: int, concurrent: int = 3) -> dict[str, Any]:
+        return {"ReplicatedJob": {"MaxConcurrent": concurrent, "TotalCompletions": count}}
 
     swarm.add_unplaced("none", replicas(2), "none", old)
     swarm.add_unplaced("on-failure", replicas(2), "on-failure", old)
     swarm.add_unplaced("server", replicas(2), "any", old)
     swarm.add_unplaced("counted", job(2), "none", old)
+    swarm.add_unplaced("by-0-2-0", job(2), "none", old)
     swarm.add_unplaced("everywhere", {"Global": {}}, "none", old)
     for name, reference, mode, rule, result in (
         ("server", new, replicas(0), "service", replicas(2)),
@@ -104,9 +105,10 @@ def test_a_count_changes_only_to_zero_for_a_job_and_with_its_references(lab: Lab
         ("on-failure", new, replicas(0), "", replicas(0)),
         ("counted", new, job(2), "service", job(2)),
         ("counted", old, job(0), "service", job(2)),
-        ("counted", new, job(0, completions=9), "", job(0)),
+        ("counted", new, job(0, concurrent=9), "", job(0)),
         ("counted", new, job(0), "service", job(0)),
         ("counted", old, job(0), "", job(0)),
+        ("by-0-2-0", new, job(2, concurrent=0), "", job(0)),
     ):
         body = {
             "Labels": {f"{PREFIX}woken": lab.canary()},

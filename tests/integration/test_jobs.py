@@ -8,10 +8,13 @@ import time
 import pytest
 
 from bridge.model.reasons import Reason, State
+from bridge.model.swarm.service import STACK
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, SLEEPER
 
 pytestmark = pytest.mark.delivery
+
+IN_A_STACK = {"Labels": {STACK: "shop"}}
 
 
 def _create(lab, name, restart, replicas=1, script="true", **container):
@@ -52,11 +55,17 @@ def _mirror(lab):
     lab.sync()
 
 
+def _declare(lab, name, kind):
+    lab.settings(rollout={"bake": "1s", "services": {lab.name(name): {"kind": kind}}})
+
+
 @pytest.mark.parametrize("replicas", [1, None])
-def test_a_migration_is_healthy_and_is_not_run_again(lab, replicas):
+def test_a_migration_is_not_run_again_and_is_healthy_with_its_kind(lab, replicas):
     _mirror(lab)
     _create(lab, "migrate", "on-failure", replicas)
     eventually(lambda: _runs(lab, "migrate") == [(1, "complete")])
+    assert lab.sync().conditions[0].state == State.DEGRADED
+    _declare(lab, "migrate", "job")
     assert lab.sync().conditions[0].state == State.SYNCED
     lab.rotate("db")
     assert lab.sync().conditions[0].reason == Reason.WOULD_RERUN
@@ -69,6 +78,8 @@ def test_a_migration_that_failed_runs_once_on_the_version_that_repairs_it(lab):
     _create(lab, "migrate", "on-failure", script="grep -q right /run/secrets/db")
     eventually(lambda: (1, "failed") in _runs(lab, "migrate"))
     lab.vault.write(lab.mount, "db", password="right")
+    assert "`kind: job`" in lab.sync().conditions[0].message
+    _declare(lab, "migrate", "job")
     assert lab.sync().conditions[0].state == State.SYNCED
     assert [run for run in _runs(lab, "migrate") if run[0] == 2] == [(2, "complete")]
 
@@ -194,7 +205,7 @@ def test_finished_jobs_are_scaled_to_0_and_run_once_on_the_switched_alias(lab):
             "Mounts": [{"Type": "bind", "Source": str(runs), "Target": "/runs"}],
         }
         template = {"ContainerSpec": container, "RestartPolicy": {"Condition": "none"}}
-        spec = {"Name": lab.name(name), "TaskTemplate": template, "Mode": mode}
+        spec = {"Name": lab.name(name), "TaskTemplate": template, "Mode": mode, **IN_A_STACK}
         lab.swarm.call("POST", "/services/create", spec)
 
     def values():
@@ -239,7 +250,7 @@ def test_a_file_that_only_a_migration_takes_reaches_its_alias_and_is_proved_by_t
     }
     template = {"ContainerSpec": container, "RestartPolicy": {"Condition": "none"}}
     once = {"Replicated": {"Replicas": 1}}
-    spec = {"Name": lab.name("migrate"), "TaskTemplate": template, "Mode": once}
+    spec = {"Name": lab.name("migrate"), "TaskTemplate": template, "Mode": once, **IN_A_STACK}
     lab.swarm.call("POST", "/services/create", spec)
     former = alias("db_password")
 
@@ -279,6 +290,7 @@ def test_the_advice_for_a_job_that_keeps_crashing_ends_the_rotation(lab):
             "Name": lab.name("migrate"),
             "TaskTemplate": {"ContainerSpec": container, "RestartPolicy": restart},
             "Mode": {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}},
+            **IN_A_STACK,
         }
         lab.swarm.call("POST", "/services/create", spec)
 

@@ -7,15 +7,16 @@ from dataclasses import dataclass, replace
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
+from bridge.model.swarm.service import CRONJOB, STACK
 from tests.model.machine import Machine
 from tests.model.promises import Promises, Update, ids
 from tests.model.runs import EITHER, step, tuples
-from tests.model.stack import Stack
+from tests.model.stack import LONGEST_ROTATION, Stack
 from tests.model.test_deploys import KvStack, LeasedDeploys
 from tests.model.test_model import Model
 from tests.support.fakes import Json
 from tests.support.fakes.cluster import ended
-from tests.support.fakes.store import count_of, replicas_of, secrets_of, with_count
+from tests.support.fakes.store import count_of, forced, replicas_of, secrets_of, with_count
 
 _NANO = 10**9
 
@@ -27,6 +28,7 @@ class Form:
     Attributes:
         first_runs: The lengths of the runs that come before those of length ``run``.
         delay: The restart delay; None if tasks are not restarted.
+        starter: What starts a job: a ``deploy``, ``swarm-cronjob``, or ``cron`` with ``--force``.
     """
 
     kind: ServiceKind
@@ -34,6 +36,11 @@ class Form:
     first_runs: tuple[int, ...] = ()
     delay: int | None = 0
     is_replicated_job: bool = False
+    starter: str = "deploy"
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return {STACK: "shop"} | ({CRONJOB: "true"} if self.starter == "swarm-cronjob" else {})
 
     @property
     def restart_policy(self) -> Json:
@@ -49,12 +56,19 @@ JOBS = {
     "replicated job": Form(kind=ServiceKind.JOB, run=3, is_replicated_job=True),
     "long replicated job": Form(kind=ServiceKind.JOB, run=30, is_replicated_job=True),
 }
+SCHEDULED_JOBS = {
+    "swarm-cronjob": Form(kind=ServiceKind.JOB, run=3, delay=None, starter="swarm-cronjob"),
+    "cron": Form(kind=ServiceKind.JOB, run=3, delay=None, starter="cron"),
+    "cron, replicated job": Form(
+        kind=ServiceKind.JOB, run=3, is_replicated_job=True, starter="cron"
+    ),
+}
 WORKERS = {
     "timer": Form(kind=ServiceKind.WORKER, run=2, delay=15),
     "hourly timer": Form(kind=ServiceKind.WORKER, run=2, delay=3600),
     "worker": Form(kind=ServiceKind.WORKER, run=8, first_runs=(40,), delay=1),
 }
-FORMS = JOBS | WORKERS
+FORMS = JOBS | SCHEDULED_JOBS | WORKERS
 
 
 class Exiting(Promises):
@@ -62,12 +76,14 @@ class Exiting(Promises):
 
     Attributes:
         count: The count of ``a`` in its stack file.
+        cut_short: Ids of the secrets that the spec of ``a`` had when a deploy came.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.form: Form | None = None
         self.count = 0
+        self.cut_short: set[str] = set()
 
     def a_becomes(
         self, form: str, count: int, action: str, *, scales: bool, declared: bool
@@ -83,6 +99,8 @@ class Exiting(Promises):
         rollout = replace(self.desired.rollout, scales_finished_jobs=scales, services=rules)
         self.desired = replace(self.desired, rollout=rollout)
         self._deploy_a(action)
+        if self.form.starter != "deploy":
+            self.a_is_due()
         self.seconds_pass(max(self.form.run, *self.form.first_runs, 0) + 3)
 
     def _deploy_a(self, action: str) -> None:
@@ -98,6 +116,7 @@ class Exiting(Promises):
             secrets=secrets,
             restart=self.form.restart_policy,
             job=self.form.is_replicated_job,
+            labels=self.form.labels,
             Order="stop-first",
             Monitor=5 * _NANO,
         )
@@ -115,7 +134,41 @@ class Exiting(Promises):
 
     @property
     def holds_its_job(self) -> bool:
-        return self.has_a_job and not self.desired.rollout.scales_finished_jobs
+        if not self.has_a_job:
+            return False
+        return self.form.starter == "cron" or not self.desired.rollout.scales_finished_jobs
+
+    @step()
+    def a_is_due(self) -> None:
+        """Its scheduler starts it. Only swarm-cronjob also sets the count."""
+        if self.form.starter == "deploy":
+            return
+        self.swarm.edit(self.ids["a"], lambda spec: spec.update(forced(spec)))
+        if self.form.starter == "swarm-cronjob":
+            self.scale_a(self.count)
+
+    @step(seconds=[3, 15])
+    def a_server_exits_with_0(self, seconds: int) -> None:
+        """The engine stops the tasks of an ``on-failure`` server. Any change of its count fails."""
+
+        def restart_on(condition: str) -> None:
+            self.swarm.edit(
+                self.ids["b"],
+                lambda spec: spec["TaskTemplate"]["RestartPolicy"].update(Condition=condition),
+            )
+
+        self.is_blameless, self.swarm_was_impaired = False, True
+        restart_on("on-failure")
+        self.time_passes(6)
+        self.swarm.workers["b"] = 0
+        self.time_passes(2)
+        del self.swarm.workers["b"]
+        self.db_is_rotated()
+        self.time_passes(seconds)
+        restart_on("any")
+
+    def db_is_rotated(self) -> None:
+        self.rotate("db", "good")
 
     def scale_a(self, count: int) -> None:
         self.swarm.edit(self.ids["a"], lambda spec: spec.update(with_count(spec, count)))
@@ -169,9 +222,26 @@ class ExitingInAStack(Stack, Exiting):
         self.aliases()
         return self._references("a")
 
+    def awaits_only_a_deploy(self, version_id: str) -> bool:
+        """A deploy has stopped a worker's run on the version, and all servers have run it."""
+        if self.form is None or self.has_a_job or version_id not in self.cut_short:
+            return False
+        secret = self.look().mirror_by_id[version_id].secret
+        (configured,) = (each for each in self.desired.secrets if each.name == secret)
+        started = {
+            service for service, id_ in self.swarm.started if version_id in self.version_ids([id_])
+        }
+        services = (self.swarm.service(self.ids[each.service]) for each in configured.services)
+        return all(raw["ID"] in started for raw in services if replicas_of(raw))
+
+    def a_deploy_begins(self) -> None:
+        super().a_deploy_begins()
+        if self.form:
+            self.cut_short |= ids(self.spec_of_a())
+
     def as_in_the_file(self, spec: Json) -> None:
         if self.form and spec["Name"] == "a":
-            spec.update(with_count(spec, self.count))
+            spec.update(with_count(spec, self.count), Labels=self.form.labels)
 
 
 class Kinds(Exiting, Model):
@@ -343,4 +413,54 @@ class KindDeploys(KvStack, ExitingInAStack, Kinds):
 
 
 class LeasedKinds(ExitingInAStack, LeasedDeploys):
-    """Leased secrets with aliases, for scripts: the bounds of I17 are those of servers."""
+    """The same forms with leased secrets and aliases."""
+
+    left_out = frozenset(
+        (
+            # These deploy or edit `a` as a server, or change the references of a job.
+            *("deployed_again", "scaled", "rolled_back_by_hand"),
+        )
+    )
+
+    @step(
+        form=list(FORMS),
+        declared=EITHER,
+        crashes=EITHER,
+        **{key: LeasedDeploys.begin.choices[key] for key in ("in_flight", "everybody", "lags")},
+    )
+    def begin(  # type: ignore[override]
+        self, form: str, declared: bool = False, crashes: bool = True, **settings: object
+    ) -> None:
+        """Begin at rest, after ``a`` has ended its first run."""
+        settings = {"in_flight": 1, "everybody": False, "lags": False} | settings
+        leases = {"default": 60.0, "longest": 1e5, "every": None}
+        super().begin(
+            ("rollback",) * 2, (1, 2), verified=False, crashes=crashes, **leases, **settings
+        )
+        self.seconds_pass(30, rest=3)
+        self.a_becomes(form, 1, "pause", scales=True, declared=declared)
+
+    def db_is_rotated(self) -> None:
+        self.rotate("db", "", "")
+
+    def note_trouble(self) -> None:
+        """I17 leaves out a service that an update would run again, for as long as that is so."""
+        super().note_trouble()
+        would_run_again = self.has_a_job and count_of(self.spec_of_a())
+        if would_run_again and (self.holds_its_job or self.unfinished_tasks_of_a()):
+            self.troubled("a")
+        policy = self.swarm.service(self.ids["b"])["Spec"]["TaskTemplate"]["RestartPolicy"]
+        if policy["Condition"] == "on-failure":
+            self.troubled("b")
+
+    def teardown(self) -> None:
+        """A job proves no credential, so only the checks of each second apply, and one rotation."""
+        self.trouble_ends()
+        if self.holds_its_job or (self.has_a_job and self.unfinished_tasks_of_a()):
+            self.scale_a(0)
+        self.services_recover()
+        former = self.look().mirrors_of("default", "db")
+        self.db_is_rotated()
+        self.seconds_pass(LONGEST_ROTATION, rest=30)
+        assert not any(map(self.is_valid, former)), f"a rotation does not end: {self.plan.holds}"
+        self.no_value_was_logged()

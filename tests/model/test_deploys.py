@@ -22,6 +22,7 @@ class KvStack(Stack):
     """The invariants for aliases of KV secrets, checked against the ledger."""
 
     def a_deploy_begins(self):
+        super().a_deploy_begins()
         self.ledger.update()
         for file in self.ledger.aliases():
             assert not self.is_retired(file), f"{file.name} has a value that was declared unused"

@@ -5,23 +5,23 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reasons import Reason
-from tests.model.kinds import FORMS, JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
+from tests.model.kinds import JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
 from tests.model.runs import EITHER, in_batches, run, run_batch
 from tests.model.test_exits import at_rest, succeeds_within
-from tests.support.fakes import POISON
+from tests.support.fakes import FLAWED, POISON
 from tests.support.fakes.store import count_of
 
 MODELS = [Kinds, KindDeploys]
 
 
 @pytest.mark.parametrize("seed", range(4))
-@pytest.mark.parametrize("model", MODELS)
+@pytest.mark.parametrize("model", [*MODELS, LeasedKinds])
 def test_a_few_random_examples(model, seed):
     run(model, seed, steps=20)
 
 
 @in_batches
-@pytest.mark.parametrize("model", MODELS)
+@pytest.mark.parametrize("model", [*MODELS, LeasedKinds])
 def test_many_random_examples(model, batch):
     run_batch(model, batch, examples=100, steps=30)
 
@@ -97,15 +97,10 @@ def test_a_label_excuses_no_crash_with_a_short_task_history(limit):
 
 
 def leased_with_a(form):
-    model = LeasedKinds()
-    settings = {"in_flight": 1, "everybody": False, "lags": False, "every": None, "verified": False}
-    model.begin(("rollback",) * 2, (1, 2), default=60.0, longest=1e5, crashes=True, **settings)
-    model.seconds_pass(30, rest=3)
-    model.a_becomes(form, 1, "pause", scales=True, declared=False)
-    return model
+    return with_a(form, LeasedKinds)
 
 
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("form", [*JOBS, *WORKERS, "swarm-cronjob"])
 def test_a_leased_rotation_ends_in_a_loop_of_deploys_and_no_task_fails(form):
     model = leased_with_a(form)
     for _ in range(2):
@@ -124,3 +119,16 @@ def test_a_worker_stays_one_if_its_first_rollout_replaces_a_lost_credential(form
     for _ in range(20):
         model.time_passes(1)
         assert model.is_reported_synced("db"), model.plan.conditions
+
+
+@pytest.mark.parametrize("every", [0, 9], ids=["undisturbed", "deploys cut its runs short"])
+@pytest.mark.parametrize("value", ["good", FLAWED])
+def test_a_timer_is_judged_by_the_end_of_a_whole_run(value, every):
+    model = with_a("timer", KindDeploys, declared=True, replicas=(1, 1, 1))
+    model.swarm.workers["a"] = 20
+    model.seconds_pass(60)
+    model.every = every
+    model.rotate("db", value)
+    assert succeeds_within(model, 90) == (value == "good"), model.plan.holds
+    assert bool(quarantines(model)) == (value == FLAWED)
+    assert FLAWED not in {file.value.text for file in model.ledger.aliases()}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.jobs import is_stopped_server
+from bridge.decide.rollout.jobs import EITHER_KIND, left_at_zero, run_command
 from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.rollback import undo_advice
 from bridge.decide.rollout.service import ServiceRollout
@@ -66,23 +66,29 @@ def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
 
 
 def report_exit(rollout: ServiceRollout) -> None:
-    """Report an ``on-failure`` service whose tasks have all exited with 0.
-
-    Even one that seems to be a stopped server gets no update: a long migration looks the same.
-    """
+    """Report a job whose latest run has failed, or a service that may be a stopped server."""
     service = rollout.service
-    if not service.completed:
+    if not service.is_job:
+        message = f"its tasks have exited with 0, and are not restarted: {EITHER_KIND}"
+        _report_unhealthy(rollout, message)
+    elif failed := rollout.history.failed_run():
+        _report_unhealthy(rollout, f"its latest run has failed; a task reported: {failed.error}")
+
+
+def report_job_at_zero(rollout: ServiceRollout) -> None:
+    """Name the command that runs a job at 0, and report a start that has run nothing."""
+    service, swarm = rollout.service, rollout.context.swarm
+    if service.desired_tasks or not (service.is_job and service.has_count):
         return
-    text = "its tasks have exited with 0"
-    if is_stopped_server(rollout):
-        text += f" and are not restarted: `docker service update --force {service.name}` starts"
-        _report_unhealthy(rollout, f"{text} a server again; give a finished job `kind: job`")
-        return
-    for name, condition in rollout.conditions.items():
-        if condition.reason == Reason.UP_TO_DATE:
-            rollout.report(
-                name, condition.state, condition.reason, f"{text}: it counts as a finished job"
-            )
+    record = swarm.latest_record(service)
+    if record and record.untried and service.forced_last and not service.scheduled:
+        command = run_command(service, record.scaled_from or 1)
+        message = f"it was started with `--force`, which runs nothing at 0: `{command}` runs it"
+        _report_unhealthy(rollout, message)
+    elif note := left_at_zero(service, swarm):
+        for name, condition in rollout.conditions.items():
+            if condition.reason == Reason.UP_TO_DATE:
+                rollout.report(name, condition.state, condition.reason, note)
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str) -> None:
@@ -111,9 +117,15 @@ def _changed_last(rollout: ServiceRollout) -> set[str]:
 
 
 def _rollback_advice(rollout: ServiceRollout, version: SecretVersion) -> str:
-    """Return the advice for a service that fails on a candidate after its bake; else empty."""
-    context, name = rollout.context, version.secret
-    if version.good or not fails_after_all(rollout.service, version, context.swarm, context.now):
+    """Return the advice for a service that fails on a candidate without a rollout; else empty."""
+    service, context, name = rollout.service, rollout.context, version.secret
+    if version.good:
+        return ""
+    if service.is_job and rollout.history.failed_run() and not version.leased:
+        return (
+            f"; no run has worked on {version.docker_name}: if it is the cause, correct it in Vault"
+        )
+    if not fails_after_all(service, version, context.swarm, context.now):
         return ""
     text = f"; {version.docker_name} is not good until the service recovers"
     target = rollout.bindings[name].target

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from bridge.decide.rollout.records import was_sent_back
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.aliases import Aliases, services_naming
 from bridge.decide.versions.use import untried_by
 from bridge.model.reasons import Reason, State
@@ -66,6 +67,8 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
         return False
     if wanted == aliases.due:
         return not aliases.lacking
+    if lacks_only_a_whole_run(rollout.service, wanted, rollout.context):
+        return True  # deploys would cut each further run short too
     return not wanted.good and wanted.rolled(rollout.service.id)  # else it must prove it first
 
 

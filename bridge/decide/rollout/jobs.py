@@ -5,24 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.records import closed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.task_history import TaskOutcome
 from bridge.model.swarm.view import SwarmView
 
 QUIET = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
 
+EITHER_KIND = "give it `kind: job` if its work is done, or `kind: server` if it should stay up"
+"""The advice for a service whose tasks have exited, which a job and a dead server both do."""
+
 
 def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Return the hold of a job's change; None if the job has finished, and may be scaled to 0."""
     service, context = rollout.service, rollout.context
-    if not service.scales_to_zero or is_stopped_server(rollout):
-        message = f"{service.name} is {_description(service)}, and an update would run it again"
-        return binding.held(Reason.WOULD_RERUN, f"{message}; {_remedy(rollout)}")
+    if not service.scales_to_zero:
+        message = f"an update would run {service.name} again; {advice_for_held(service)}"
+        return binding.held(Reason.WOULD_RERUN, message)
 
     history = rollout.history
     changed_at = context.memory.since(service.id, history.changed_at, context.now)
@@ -45,36 +46,48 @@ def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     return binding.held(Reason.WOULD_RERUN, message)
 
 
-def _description(service: Service) -> str:
-    if service.completed:
-        return "a service whose tasks have exited with 0"
-    if service.runs_once:
-        return "a service whose tasks are not restarted"
-    return "a job"
-
-
-def _remedy(rollout: ServiceRollout) -> str:
-    service = rollout.service
+def advice_for_held(service: Service) -> str:
+    """Return why a service that an update would run again is not scaled to 0, and the remedy."""
     if service.always_restarts:
         return "Swarm restarts it, so it never finishes: give it `kind: worker`"
+    if not service.is_job:
+        return f"its tasks have exited with 0: {EITHER_KIND}"
     if not service.has_count:
-        return "it is global, so `rollout.on_finished_job` cannot scale it to 0"
-    if is_stopped_server(rollout):
-        return "it may be a server that has stopped: give it `kind: server` or `kind: job`"
-    return "it is updated once it is scaled to 0, which `on_finished_job: scale_to_zero` does"
+        return "`rollout.on_finished_job` cannot scale a global job to 0: remove it after its run"
+    if service.may_be_a_server:
+        return f"it has a health check or a port, as a server does: {EITHER_KIND}"
+    if service.starts_from_zero:
+        return "set `rollout.on_finished_job: scale_to_zero`, which updates it at a count of 0"
+
+    cause = "somebody starts it with `--force`" if service.forced else "no deploy starts it"
+    start = run_command(service, service.count)
+    if not service.replicated_job:
+        # Unlike `scale`, this also runs it if it has finished and still has its count.
+        start = f"docker service update --detach --force --replicas {service.count} {service.name}"
+    return (
+        f"{cause}, so it might never run at a count of 0: start it with `{start}`, and give this"
+        " service `on_finished_job: scale_to_zero`"
+    )
 
 
-def is_stopped_server(rollout: ServiceRollout) -> bool:
-    """Return whether an ``on-failure`` service whose tasks exited with 0 seems to be a server.
+def run_command(job: Service, count: int) -> str:
+    """Return the command that runs a job which is at 0. Docker's names need no quoting."""
+    return f"docker service scale {job.name}={count} --detach"
 
-    It does if those tasks outlasted a bake, and nobody has updated or scaled it since.
-    """
-    service, closed = rollout.service, closed_at(rollout)
-    if service.is_job or not service.completed or closed is None:
-        return False
-    completed = rollout.history.ended([TaskOutcome.COMPLETED], having=service.secret_ids)
-    exited_at = min((task.seen for task in completed), default=0.0)
-    return service.written <= closed < exited_at
+
+def left_at_zero(job: Service, swarm: SwarmView) -> str | None:
+    """Return a message with the command that runs a job, if the bridge has scaled it to 0."""
+    if count := count_before_scaling(job, swarm):
+        return f"the job {job.name} was scaled to 0, and `{run_command(job, count)}` runs it"
+    return None
+
+
+def count_before_scaling(job: Service, swarm: SwarmView) -> int:
+    """Return the count that a job had when the bridge scaled it to 0; 0 unless it is still so."""
+    if job.desired_tasks:
+        return 0
+    record = swarm.latest_record(job)
+    return record.scaled_from if record else 0
 
 
 def job_events(swarm: SwarmView) -> Iterator[tuple[str, float]]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.failing import fails_after_all
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import has_run_on, untried_by
@@ -19,7 +20,9 @@ def proved_version(
     newest = _newest_candidate(target, context)
     if newest is None:
         return None
-    if not all(rollout.reruns or _is_done(rollout, newest) for rollout in rollouts):
+    # A service whose tasks have merely exited with 0 is no job here: it may be a dead server.
+    servers = (r for r in rollouts if not (r.reruns and r.service.is_job))
+    if not all(_is_done(server, newest) for server in servers):
         return None
     if _is_proved(newest, rollouts) and not _has_untried_file(newest, target, rollouts, context):
         return newest
@@ -29,22 +32,29 @@ def proved_version(
 def partly_proved_version(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
-    """Return the newest version if all servers have baked on it, and yet a file is untried.
+    """Return the newest version if all servers have baked on it, and no rollout can prove more.
 
-    Only jobs, or services that are scaled to 0, take that file, and no rollout starts their tasks.
+    That is so if only jobs, or services that are scaled to 0, take one of its files. It is also so
+    if deploys cut a worker's runs short, which they do until the alias has the version.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
         return None
+    awaits_a_run = False
     for rollout in rollouts:
         service = rollout.service
         if service.exits or not service.desired_tasks:
+            continue
+        if lacks_only_a_whole_run(service, newest, context):
+            awaits_a_run = True
             continue
         # The update that takes a server off the alias opens its record again.
         has_baked = newest.has_baked(service.id) or _is_done(rollout, newest)
         if not has_baked or fails_after_all(service, newest, context.swarm, context.now):
             return None
-    return newest if _has_untried_file(newest, target, rollouts, context) else None
+    if awaits_a_run or _has_untried_file(newest, target, rollouts, context):
+        return newest
+    return None
 
 
 def _newest_candidate(target: Target, context: Context) -> SecretVersion | None:
@@ -76,7 +86,8 @@ def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bo
 
 
 def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    if version.leased or version.id not in rollout.service.secret_ids:
+    service = rollout.service
+    if version.leased or not service.is_job or version.id not in service.secret_ids:
         return False
     tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
     return any(task.state == "complete" or (task.running and rollout.baked) for task in tasks)
@@ -94,4 +105,6 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if (ids != {version.id} and not sent_back) or version.is_rolling_to(service.id):
         return False
     baked = version.rolled(service.id) or rollout.baked
+    if service.completed and not service.is_job:
+        return False  # it may be a server that has stopped
     return baked and not fails_after_all(service, version, context.swarm, context.now)

@@ -8,10 +8,11 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.jobs import count_before_scaling
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
-from bridge.decide.services.workers import usual_run
+from bridge.decide.services.workers import longest_run, usual_run
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
@@ -71,7 +72,7 @@ def _new_record(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float
 ) -> RollRecord:
     """Return a new record, which inherits the baseline of an unproven rollout that it replaces."""
-    service = rollout.service
+    service, swarm = rollout.service, rollout.context.swarm
     replaced = _unproven_record(rollout, binding.current)
     inherited = replaced.before if replaced and not replaced.back else None
     if replaced and replaced.untried and binding.current and binding.current.good:
@@ -85,7 +86,8 @@ def _new_record(
         started=service.update_started,
         baked=version.has_baked(service.id),
         run=run,
-        job=service.may_complete and (service.is_job or rollout.reruns),
+        longest_run=longest_run(service, swarm) if run else 0.0,
+        scaled_from=service.count if rollout.reruns else count_before_scaling(service, swarm),
     )
     if binding.back:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
@@ -275,16 +277,6 @@ def changed_at(service: Service, versions: Iterable[SecretVersion]) -> float | N
         if blocked := version.blocks.get(service.id):
             times.append(blocked.at)
     return max(map(moment, times), default=None)
-
-
-def closed_at(rollout: ServiceRollout) -> float | None:
-    """Return the end of the second in which the service's present versions last finished a bake."""
-    times = []
-    for version in rollout.versions:
-        record = version.records.get(rollout.service.id)
-        if record and not record.untried:
-            times.append(moment(record.done) + 1)  # labels keep whole seconds
-    return max(times, default=None)
 
 
 def records_over(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
+from bridge.decide.rollout.jobs import run_command
 from bridge.decide.rollout.records import write_ahead
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.waves import waves_for
@@ -136,7 +137,8 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         why += f"; that ends the pause of somebody else's update ({service.update_message})"
     scales_to_zero = rollout.reruns  # admission lets no other job pass
     if scales_to_zero:
-        why += "; it has finished, and is scaled to 0 so that it does not run again"
+        why += "; it has finished, and is scaled to 0 so that it does not run again:"
+        why += f" `{run_command(service, service.count)}` runs it"
     action = RollService(
         service_id=service.id,
         service_name=service.name,

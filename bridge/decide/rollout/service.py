@@ -144,9 +144,15 @@ class ServiceRollout:
     def hold(self, hold: Hold) -> None:
         """Add a hold, and report it unless that would hide a failure with missing tasks."""
         self.holds.append(hold)
-        if not (self.status.lacks_tasks and self.conditions[hold.secret].state == State.DEGRADED):
+        present = self.conditions[hold.secret]
+        if not (self.status.lacks_tasks and present.state == State.DEGRADED):
             state = State.ROLLING if hold.waits else State.HELD
             self.report(hold.secret, state, hold.reason, hold.message)
+        elif self.service.is_job and not hold.waits:
+            # Nothing rolls a failing job back, so its hold is what keeps a corrected value away.
+            self.report(
+                hold.secret, present.state, hold.reason, f"{present.message}; {hold.message}"
+            )
 
     def defer(self, holds: Iterable[Hold]) -> None:
         """Take the held changes out of ``ready``, and add their holds: the last for each secret."""

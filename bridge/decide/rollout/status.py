@@ -201,6 +201,7 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
             rollout.updating = True
     else:
         conditions.report_health(rollout)
+    conditions.report_job_at_zero(rollout)
     return Phase.DEFERRED if deferred else _resting_phase(rollout)
 
 
@@ -255,8 +256,9 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     forward = [change for change in staying if not bindings[change.secret].back]
     if not forward:
         return _judge_without_rollback_target(rollout, staying)
-    if _is_finished_job(rollout, forward):
-        return _report_baking(rollout, staying, rollout.context.now)  # no task is left to bake
+    if rollout.service.is_job:
+        # It was updated at a count of 0, so no task is there to bake.
+        return _report_baking(rollout, staying, rollout.context.now)
     if stopped := _judge_if_stopped(rollout, forward):
         return stopped
     if status.baked_at is not None:
@@ -279,29 +281,21 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
     return replace(status, phase=Phase.FAILED, in_flight=_is_unrecorded_rollback(rollout))
 
 
-def _is_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
-    """Return whether the rollout is done although no task stays up; a rollback would rerun it."""
-    service, observed = rollout.service, rollout.observed
-    if service.is_job:
-        return True  # it was updated without replicas, and its runs are not judged
-    if service.declared is not None or not observed.progress.starts.finished:
+def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
+    """Return whether all tasks have exited with 0, and none was up before the rollout either."""
+    service = rollout.service
+    if service.declared is not None or not service.completed:
         return False
-
-    # A server may exit with 0 on a bad version too, so it takes more evidence than that.
-    if any(change.record.untried for change in changes):
-        return True  # it was scaled up from 0, and its first tasks have done their work
-    if not service.completed:
-        return False
-    if all(change.record.unhealthy for change in changes):
-        return True  # it lacked tasks before, and the update has let it complete
-    completed_on = {task.secret_ids for task in observed.tasks if task.state == "complete"}
-    always_exits = len(completed_on) > 1  # it has exited with 0 on other versions too
-    return always_exits and all(change.version.good for change in changes)
+    return all(change.record.untried or change.record.unhealthy for change in changes)
 
 
 def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus | None:
     """Record a rollout that is blocked or has failed; return None while it may still succeed."""
     service, observed = rollout.service, rollout.observed
+    if _may_be_a_finished_job(rollout, changes):
+        conditions.report_exit(rollout)  # no verdict: a rollback would run it again
+        return replace(rollout.status, phase=Phase.FAILED, baked_at=None)
+
     latest = max(changes, key=lambda change: change.record.index)
     rollout.wake_updater = wake_of(service, observed, latest.record.at)
     if observed.progress.runs.early:
@@ -409,6 +403,8 @@ def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) 
             verdict.retry_after_cure(rollout, change)  # first: a closed record would not prompt it
             records.close(rollout, change)
             reason, message = Reason.CONVERGED, "every task is on it and has baked"
+            if rollout.service.is_job or not rollout.service.desired_tasks:
+                message = "its spec has it, and no task has run on it yet"
         else:
             reason, message = rollout.observed.baking
         rollout.report(change.secret, State.ROLLING, reason, message)

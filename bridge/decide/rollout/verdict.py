@@ -9,12 +9,17 @@ from enum import Enum, auto
 from bridge.decide.rollout import records
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import ended_with_its_node, exited_regularly
+from bridge.decide.services.hung import ended_with_its_node, run_has_ended
 from bridge.decide.services.observed import is_own
 from bridge.decide.services.progress import last_error
-from bridge.decide.services.trials import irregular_exits, trial_of
+from bridge.decide.services.trials import (
+    awaits_a_whole_run,
+    has_baked_between_deploys,
+    irregular_exits,
+)
 from bridge.decide.services.unstarted import WITHIN_MONITOR, Hindrance, reason_of, swarmed_back
 from bridge.decide.versions.failing import fails_after_all
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
@@ -310,8 +315,10 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     if error := last_error(tasks, ids):
         why += f"; a task reported: {error}"
     start_error = swarmed_back(tasks, ids)
-    if exited_regularly(service, rollout.observed):
-        start_error = WITHIN_MONITOR  # Swarm would roll any version back
+    has_had_runs = any(change.record.run for change in changes)
+    is_worker = has_had_runs or service.declared == ServiceKind.WORKER
+    if is_worker and run_has_ended(service, rollout.observed):
+        start_error = WITHIN_MONITOR  # no task has failed, and Swarm would roll any version back
     judge(Failure(rollout, changes, why, reverted=True, start_error=start_error))
 
 
@@ -364,8 +371,9 @@ def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
 def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
     """Close a rollout that has baked between deploys; otherwise let it start again."""
     service, version, context = rollout.service, change.version, rollout.context
-    trial = trial_of(service, version, context)
-    has_baked = trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
+    has_baked = has_baked_between_deploys(service, version, context)
+    if has_baked and awaits_a_whole_run(service, version, context):
+        return  # the rollout stays open, and goes on with the switch of the alias
     # Only a service that has converged is verified, and only Vault proves the bridge's own login.
     needs_verification = probe_for(service.name, context.desired.verify) or is_own(service, context)
     if has_baked and not needs_verification and rollout.bindings[change.secret].wanted == version:

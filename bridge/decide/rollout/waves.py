@@ -2,6 +2,9 @@
 
 Jobs, missing services and those without the secret hold up nothing. The bridge's own service comes
 last, whatever wave names it. Each secret has its own order, and an expiring credential ignores it.
+
+Even without waves, a job gets a candidate after the servers. No rollout tries it there, so a bad
+value would cost the job its next run.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_own
+from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
 from bridge.model.cycle.actions import rolled_service
 from bridge.model.cycle.conditions import Hold
@@ -44,6 +48,7 @@ def hold_later_waves(
     context: Context,
 ) -> None:
     """Hold the changes that must wait for earlier waves; ``users`` are each secret's services."""
+    _hold_jobs(rollouts, users)
     backoffs = context.memory.backoffs
     refused = {rolled_service(key) for key, backoff in backoffs.items() if not backoff.passes}
     # Find every front before holding anything: a hold changes ``ready``, which fronts depend on.
@@ -56,6 +61,34 @@ def hold_later_waves(
         return
     for rollout in rollouts:
         rollout.defer(_wave_holds(rollout, fronts))
+
+
+def _hold_jobs(
+    rollouts: Sequence[ServiceRollout], users: Mapping[str, Sequence[ServiceRollout]]
+) -> None:
+    trying: dict[str, str | None] = {}
+    for job in (rollout for rollout in rollouts if rollout.service.is_job):
+        holds = []
+        for binding in job.ready:
+            version = binding.candidate
+            if version is None or version == binding.current or binding.urgent:
+                continue
+            if version.id not in trying:
+                trying[version.id] = _server_trying(version, users[version.secret])
+            if server := trying[version.id]:
+                why = f"{version.docker_name} has yet to be good for {server}"
+                holds.append(binding.held(Reason.WAITING_FOR_WAVE, why, waits=True))
+        job.defer(holds)
+
+
+def _server_trying(version: SecretVersion, users: Sequence[ServiceRollout]) -> str | None:
+    """Return the name of a server or worker that is on its way to a verdict on a version."""
+    for rollout in users:
+        service = rollout.service
+        is_pending = service.desired_tasks and not _has_passed(rollout, version)
+        if is_pending and _is_advancing(rollout, version.secret):
+            return service.name
+    return None
 
 
 def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, SecretVersion, Waves]]:
@@ -116,8 +149,10 @@ def _front(
 
 def _has_passed(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
-    if rollout.reruns or is_own(service, rollout.context):
+    if service.is_job or is_own(service, rollout.context):
         return True
+    if lacks_only_a_whole_run(service, version, rollout.context):
+        return True  # that run can come only after the switch of the alias, which waits for all
     if service.torn or version.is_rolling_to(service.id) or version.is_quarantined_for(service.id):
         return False
     if version.id in service.secret_ids:

@@ -15,7 +15,7 @@ from bridge.decide.services.progress import (
     watched,
 )
 from bridge.decide.services.trials import trial_of
-from bridge.decide.services.workers import Runs, runs_of, shortest_regular_run
+from bridge.decide.services.workers import Runs, proving_time, runs_of, shortest_regular_run
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
@@ -80,20 +80,28 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     if not progress.converged:
         return observed
 
-    settled = settled_at(service, tasks, watch, context.memory, now)
+    observed = replace(observed, settled_at=settled_at(service, tasks, watch, context.memory, now))
     if _awaits_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
-        return replace(observed, settled_at=settled, baked_at=inf, awaits=awaits)
-    baked = max(watch.since + _bake_left(service, candidates, runs, context), settled)
+        return replace(observed, baked_at=inf, awaits=awaits)
+    baked = max(watch.since + _bake_left(service, candidates, runs, context), observed.settled_at)
+    if baked <= now < watch.since + _run_left(service, candidates, runs, context):
+        return replace(observed, baked_at=inf, awaits=(Reason.BAKING, "no run on it has ended yet"))
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
         wake += (baked,)
-    observed = replace(observed, settled_at=settled, baked_at=baked, wake=wake)
+    observed = replace(observed, baked_at=baked, wake=wake)
     if now < baked:
         return observed
-
     verification = _verification(service, candidates, watch.good, context)
     if verification is None:
         return observed
+    return _with_result(observed, verification, context, baseline_expires=baseline_expires)
+
+
+def _with_result(
+    observed: Observed, verification: Verification, context: Context, *, baseline_expires: bool
+) -> Observed:
+    """Return the observation of a service that has baked, with the result of its verification."""
     observed = replace(observed, verification=verification)
     result = context.world.verified.get(verification, OPEN)
     if result.passed is None:
@@ -104,6 +112,13 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     if result.passed or baseline_expires:
         return observed
     return replace(observed, baked_at=None, refuted=f"its verification failed: {result.message}")
+
+
+def _run_left(service: Service, candidates: Iterable[str], runs: Runs, context: Context) -> float:
+    """Return ``proving_time`` for the candidates that the service has yet to prove."""
+    versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
+    unproven = frozenset(v.id for v in versions if not (v.good or v.has_baked(service.id)))
+    return proving_time(service, unproven, runs, context) if unproven else 0.0
 
 
 def _bake_left(service: Service, candidates: Iterable[str], runs: Runs, context: Context) -> float:

@@ -19,7 +19,7 @@ from bridge.model.swarm.view import SwarmView
 
 NO_ERROR = (
     "no error, but it exited with code 0, as a task does when its health check fails; a service"
-    " that does so by design needs `kind: worker` or `kind: job`"
+    " that does so by design needs `kind: worker` or `kind: job`, and any other `kind: server`"
 )
 """The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
 

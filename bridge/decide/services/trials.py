@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bridge.decide.context import Context
 from bridge.decide.services.progress import LONGEST_GAP
-from bridge.decide.services.workers import runs_of
+from bridge.decide.services.workers import proving_time, runs_of
 from bridge.model.cycle.memory import Trial
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
@@ -56,6 +56,27 @@ def trial_of(service: Service, version: SecretVersion, context: Context) -> Tria
     if trial is None or irregular_exits(service, version, context):
         return Trial(looked=context.now)
     return trial
+
+
+def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
+    """Return whether a service has run on a version for long enough, if all its tries are added."""
+    trial = trial_of(service, version, context)
+    return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
+
+
+def awaits_a_whole_run(service: Service, version: SecretVersion, context: Context) -> bool:
+    """Return whether a worker has yet to finish a run on a version; parts of runs do not add up."""
+    if version.has_baked(service.id):
+        return False
+    return proving_time(service, frozenset([version.id]), runs_of(service, context), context) > 0
+
+
+def lacks_only_a_whole_run(service: Service, version: SecretVersion, context: Context) -> bool:
+    """Return whether a worker has baked on a version, but a deploy has cut its run short."""
+    if not trial_of(service, version, context).earlier:
+        return False
+    has_baked = has_baked_between_deploys(service, version, context)
+    return has_baked and awaits_a_whole_run(service, version, context)
 
 
 def irregular_exits(service: Service, version: SecretVersion, context: Context) -> list[Task]:

@@ -32,7 +32,7 @@ _NO_IMAGE = re.compile(
 )
 """Older engines report only that the image is missing, Engine 29 why the pull failed."""
 
-WITHIN_MONITOR = "a task exited with 0 as on the former version, but within `monitor`"
+WITHIN_MONITOR = "a task exited with 0, as a worker does, but within `monitor`"
 """Stands for the error of a worker that Swarm rolls back on any version."""
 
 _STOP_FIRST = "set `update_config: {order: stop-first}`"

@@ -3,13 +3,15 @@
 A *worker* exits with 0 by design, and Swarm restarts it; a *timer* is a worker with a long restart
 delay. Exit code 0 is weak evidence, since a server has it too when the engine stops it for being
 unhealthy. So a worker's runs are compared with the *usual run*: the shortest one on the former
-version. Rollout records store it, since Swarm keeps few tasks.
+version. Rollout records store it, since Swarm keeps few tasks. A timer's runs are not compared: the
+extra one that a rollout starts may have little to do, and the next one is far off.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from math import inf
 
 from bridge.decide.context import Context
 from bridge.model.configuration.desired import ServiceKind
@@ -33,6 +35,9 @@ LONGEST_RESTART = 10.0
 TIMER_DELAY = 10.0
 """The shortest restart delay, in seconds, that makes a service look like a timer."""
 
+_OUTLASTING = 2
+"""The multiple of the longest known run after which a run is not expected to end any more."""
+
 _ENOUGH_RUNS = 3
 """The number of runs that outweigh a shorter one on an earlier version."""
 
@@ -45,10 +50,11 @@ class Runs:
     """The exits of a service's tasks, compared with its usual run.
 
     Attributes:
-        usual: The usual run in seconds; 0 if none was seen, or the service is no worker.
+        usual: The usual run in seconds; 0 if none was seen, or the runs are not compared.
         regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
             since.
-        resting: Ids of those whose successor is about to run. They stand in for it.
+        resting: Ids of those whose successor is about to run. They stand in for it. A successor
+            with other secrets stands for itself.
         early: Whether a slot has exited too soon twice on the present spec, and none regularly.
         until: When the first of the resting tasks stops standing in; None without one.
         exited: Ids of all tasks of a worker that exited with 0, after however short a run.
@@ -79,7 +85,7 @@ def runs_of(service: Service, context: Context) -> Runs:
     if not _is_worker(service, record, runs_by_slot):
         return NO_RUNS
 
-    usual = record.run if record else 0.0
+    usual = record.run if record and not _has_timer_delay(service) else 0.0
     regular: set[str] = set()
     resting: dict[str, float] = {}
     for slot, runs in zip(history.slots, runs_by_slot, strict=True):
@@ -89,7 +95,8 @@ def runs_of(service: Service, context: Context) -> Runs:
     if _may_never_have_been_healthy(service, record, context.swarm):
         watch = context.memory.watches.get(service.id)
         seen_running = watch.good if watch else frozenset()
-        resting = {id_: until for id_, until in resting.items() if id_ in seen_running}
+        unseen = regular - seen_running
+        resting = {id_: until for id_, until in resting.items() if id_ not in unseen}
     return Runs(
         usual=usual,
         regular=frozenset(regular),
@@ -132,7 +139,48 @@ def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]
 
 
 def _is_timer(service: Service) -> bool:
-    return service.restart_delay >= TIMER_DELAY and not service.serves
+    return _has_timer_delay(service) and not service.serves
+
+
+def _has_timer_delay(service: Service) -> bool:
+    return service.restart_delay >= TIMER_DELAY
+
+
+def longest_run(service: Service, swarm: SwarmView) -> float:
+    """Return the whole seconds of the longest run that is known of a worker; 0 if none is."""
+    record = swarm.latest_record(service)
+    runs = (run for runs in swarm.history_of(service).runs_by_slot() for run in runs)
+    measured = max((max(1, round(run.seconds)) for run in runs), default=0)
+    return float(max(measured, record.longest_run if record else 0.0))
+
+
+def proving_time(
+    service: Service, version_ids: frozenset[str], runs: Runs, context: Context
+) -> float:
+    """Return the seconds that a worker's present run must last to prove some versions.
+
+    A run may fail at its very end, as an upload does. So it proves them by ending well, or by
+    lasting far longer than any before. The result is 0 for a server, and once a run has ended well.
+    """
+    swarm, timeout = context.swarm, context.rollout.timeout
+    history = swarm.history_of(service)
+    if not service.desired_tasks:
+        return 0.0
+    if not _is_worker(service, swarm.latest_record(service), history.runs_by_slot()):
+        return 0.0
+    tasks = [task for task in history.tasks if version_ids <= task.secret_ids]
+    if any(task.id in runs.regular for task in tasks):
+        return 0.0
+    if not any(task.running for task in tasks):
+        return inf  # its first run on them has yet to begin
+
+    longest = longest_run(service, swarm)
+    if not _has_timer_delay(service):
+        # One that is always up, and exits only now and then, is as good as a server.
+        return _OUTLASTING * longest if longest <= timeout else 0.0
+    if not longest and service.declared == ServiceKind.WORKER:
+        return timeout  # its runs end, but nobody has seen when
+    return _OUTLASTING * longest
 
 
 def shortest_regular_run(usual: float) -> float:
@@ -201,14 +249,24 @@ def _resting(
     if latest.id in regular and service.always_restarts and not latest.ending:
         exited, until = latest, latest.written + LONGEST_RESTART  # Swarm has yet to replace it
         since = latest.written
-    elif earlier and latest.coming and earlier[-1].secret_ids == latest.secret_ids:
+    elif earlier and latest.coming:
         exited, until = earlier[-1], latest.created + service.restart_delay + LONGEST_RESTART
         since = latest.created
     else:
         return {}
     # The exit is dated by the engine's clock, which must not prolong the rest by being ahead.
     in_time = since - LONGEST_RESTART <= now < until
-    return {exited.id: until} if in_time and exited.id in regular else {}
+    stand_in = _stand_in(exited, latest, regular) if in_time else None
+    return {stand_in.id: until} if stand_in else {}
+
+
+def _stand_in(exited: Task, latest: Task, regular: Collection[str]) -> Task | None:
+    if exited.secret_ids == latest.secret_ids:
+        return exited if exited.id in regular else None
+    # The run ended just as an update began. Swarm has created the successor with the new secrets,
+    # and the update leaves it to wait for the restart delay.
+    is_delayed = exited.ended_by_itself and latest.desired_state == "ready"
+    return latest if is_delayed else None
 
 
 def usual_run(service: Service, context: Context, *, measure: bool) -> float:

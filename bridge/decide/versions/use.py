@@ -180,7 +180,9 @@ def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bo
     """Return whether a service that has finished its update to a version had a task on it."""
     if version.has_baked(service.id):
         return True
-    if service.exits:
+    if service.completed and not service.is_job:
+        return False  # its tasks may have done their work, or have died
+    if service.is_job:
         tasks = swarm.tasks_by_service.get(service.id, ())
         ran = (task for task in tasks if task.running or task.state == "complete")
         return any(version.id in task.secret_ids for task in ran)

@@ -441,11 +441,16 @@ class Rollout:
         return None
 
     def scales_to_zero(self, service: str) -> bool:
-        """Return whether ``on_finished_job`` is ``scale_to_zero`` for a service."""
+        """Return whether ``on_finished_job`` is ``scale_to_zero``, for a service or in general."""
+        own_setting = self.own_scaling(service)
+        return self.scales_finished_jobs if own_setting is None else own_setting
+
+    def own_scaling(self, service: str) -> bool | None:
+        """Return whether a service's own ``on_finished_job`` scales it; None if it has none."""
         for rule in self.services:
             if rule.scales_to_zero is not None and fnmatchcase(service, rule.services):
                 return rule.scales_to_zero
-        return self.scales_finished_jobs
+        return None
 
     def most_in_flight(self, concerned: int) -> int:
         """Return how many services may be in flight at once.

@@ -59,7 +59,9 @@ class RollRecord:
         skipped: Whether the service already had this version's content, and kept its tasks.
         run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
             if its tasks stayed up.
-        job: Whether the service was updated as a job, although its spec does not show that.
+        job: Release 0.2.0's guess that the service is a job. It is kept, and decides nothing.
+        longest_run: The longest run that is known of a worker, in seconds; 0 if none is.
+        scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -76,6 +78,8 @@ class RollRecord:
     skipped: bool = False
     run: float = 0.0
     job: bool = False
+    longest_run: float = 0.0
+    scaled_from: int = 0
 
     @property
     def is_closed(self) -> bool:
@@ -89,13 +93,9 @@ class RollRecord:
 
     def write(self) -> str:
         """Return the label's value."""
+        numbers = {"run": self.run, "longest": self.longest_run, "scaled": self.scaled_from}
         if self.is_closed:
-            details = {
-                "repairs": self.repairs,
-                "skipped": self.skipped,
-                "run": self.run,
-                "job": self.job,
-            }
+            details = {"repairs": self.repairs, "skipped": self.skipped, **numbers, "job": self.job}
             return json.dumps(
                 {"at": self.at, "done": self.done} | {k: v for k, v in details.items() if v}
             )
@@ -115,7 +115,7 @@ class RollRecord:
             "job": self.job,
         }
         raw |= {"done": self.done} if self.done else {}
-        raw |= {"run": self.run} if self.run else {}
+        raw |= {name: number for name, number in numbers.items() if number}
         return json.dumps(raw | {name: True for name, is_set in flags.items() if is_set})
 
     @classmethod
@@ -139,6 +139,8 @@ class RollRecord:
                 skipped=bool(raw.get("skipped")),
                 run=float(raw.get("run", 0.0)),
                 job=bool(raw.get("job")),
+                longest_run=float(raw.get("longest", 0.0)),
+                scaled_from=int(raw.get("scaled", 0)),
             )
             _ = record.before_ids  # raises if a reference is malformed
         except NOT_UNDERSTOOD:

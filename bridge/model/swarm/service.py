@@ -76,6 +76,9 @@ class Reference:
 STACK = "com.docker.stack.namespace"
 """The label in which `docker stack deploy` records a service's stack."""
 
+CRONJOB = "swarm.cronjob.enable"
+"""Label of a service that swarm-cronjob starts. That sets the replicas for each run."""
+
 GUARD = "vault-bridge-guard"
 """Label of a service that runs the guard. No guard updates such a service."""
 
@@ -161,16 +164,21 @@ class Service:
         setup: Fingerprint of its mode, ports and update settings, see ``setup_of``.
         stack: The name of the stack that deployed it; empty if none did.
         asks: The values of the labels by which it requests secrets, by secret name.
-        may_complete: Whether exit code 0 is a regular result of its tasks: Swarm restarts them only
-            ``on-failure``, and neither a health check nor a published port marks it as a server.
-        completed: Whether all its tasks have exited that way, as those of a migration do.
+        may_complete: Whether it may be a job: Swarm restarts its tasks only ``on-failure``, and
+            neither a health check nor a published port marks it as a server.
+        completed: Whether all its tasks have exited with 0, as those of a migration do, and those
+            of a server that the engine has stopped.
         restart_delay: Seconds before a task that exited is replaced (``RestartPolicy.Delay``).
         always_restarts: Whether its tasks are replaced after exit code 0 too (condition ``any``).
         serves: Whether a health check or a published port marks it as a server.
-        replicated_job: Whether its mode is ``replicated-job``, whose count is ``MaxConcurrent``.
+        replicated_job: Whether its mode is ``replicated-job``.
+        completions: A replicated job's ``TotalCompletions``.
+        forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
+        forced_last: Whether its latest write was such an update.
+        scheduled: Whether swarm-cronjob starts it.
         created: When it was created, by the swarm leader's clock; 0 if unknown.
         scaled: Whether its latest write changed its count.
-        declared: Its kind, if that is known without guessing: see ``service_kinds``.
+        declared: Its configured ``kind``.
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
     """
 
@@ -206,6 +214,10 @@ class Service:
     scaled: bool = False
     declared: ServiceKind | None = None
     scales_to_zero: bool = False
+    completions: int = 0
+    forced: bool = False
+    forced_last: bool = False
+    scheduled: bool = False
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -261,8 +273,31 @@ class Service:
 
     @property
     def exits(self) -> bool:
-        """Whether the tasks exit by design, so that their absence is not a failure."""
+        """Whether its tasks stay finished: it is a job, or looks like one.
+
+        That may hold an update. Only ``is_job`` may scale it, or let its tasks prove a version.
+        """
         return self.is_job or self.completed
+
+    @property
+    def may_be_a_server(self) -> bool:
+        """Whether only ``restart: none`` makes it a job, although it has a health check or a port.
+
+        The engine stops an unhealthy task, and one that then exits with 0 looks finished.
+        """
+        return self.serves and self.kind != Kind.JOB and self.declared != ServiceKind.JOB
+
+    @property
+    def starts_from_zero(self) -> bool:
+        """Whether whatever starts this job also sets its count, which ``--force`` does not."""
+        if self.scheduled and self.kind == Kind.REPLICATED:
+            return True
+        return bool(self.stack) and not self.forced
+
+    @property
+    def count(self) -> int:
+        """The number that ``docker service scale`` sets."""
+        return self.completions or self.desired_tasks
 
     @property
     def has_count(self) -> bool:
@@ -295,6 +330,7 @@ _EVICTED = (
     "assigned node no longer meets constraints",
     "attached to volume which is being drained",
 )
+_UNHEALTHY = "dockerexec: unhealthy container"
 _CONTAINER_GONE = ("No such container", "dockerexec: container destroyed")
 
 
@@ -383,6 +419,14 @@ class Task:
     def failed(self) -> bool:
         """Whether the task stopped with an error of its own."""
         return self.state in {"failed", "rejected"} and not self.taken_away
+
+    @property
+    def was_unhealthy(self) -> bool:
+        """Whether the engine says that it stopped the task for its health check.
+
+        It does not say so if the process then exited with 0.
+        """
+        return self.error.endswith(_UNHEALTHY)
 
     @property
     def unplaced(self) -> bool:

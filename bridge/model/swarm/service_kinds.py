@@ -1,11 +1,7 @@
-"""Applies the configured ``kind`` and ``on_finished_job`` to the services of a read.
-
-After this step, no rule needs to know whether a service's kind was guessed or configured.
-"""
+"""Applies the configured ``kind`` and ``on_finished_job`` to the services of a read."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Rollout, ServiceKind
@@ -15,35 +11,30 @@ from bridge.model.swarm.view import SwarmView
 
 def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
     """Return the view with each service's ``declared`` and ``scales_to_zero``."""
-    recorded_jobs = _recorded_jobs(view)
-    if not (rollout.services or rollout.scales_finished_jobs or recorded_jobs):
+    if not (rollout.services or rollout.scales_finished_jobs):
         return view
-    services = tuple(_with_kind(service, rollout, recorded_jobs) for service in view.services)
+    services = tuple(_with_kind(service, rollout, view) for service in view.services)
     return view if services == view.services else replace(view, services=services)
 
 
-def _recorded_jobs(view: SwarmView) -> set[str]:
-    """Return the ids of the ``on-failure`` services that the bridge has updated as jobs.
-
-    Only their finished tasks showed that they are jobs, and scaling to 0 has removed those.
-    """
-    ids = {service.id for service in view.services if service.may_complete}
-    if not ids:
-        return set()
-    records = (pair for version in view.mirrors for pair in version.records.items())
-    return ids.intersection(service_id for service_id, record in records if record.job)
-
-
-def _with_kind(service: Service, rollout: Rollout, recorded_jobs: Collection[str]) -> Service:
+def _with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
     kind = rollout.kind_of(service.name)
-    if kind is None and service.id in recorded_jobs:
-        kind = ServiceKind.JOB
     if kind is not None:
         service = replace(service, declared=kind)
     if kind == ServiceKind.SERVER:
         service = replace(service, runs_once=False, may_complete=False, completed=False)
+    if not service.is_job:
+        return service
 
-    can_finish = service.exits and service.has_count and not service.always_restarts
-    if can_finish and rollout.scales_to_zero(service.name):
-        service = replace(service, scales_to_zero=True)
-    return service
+    if any(task.was_unhealthy for task in view.tasks_by_service.get(service.id, ())):
+        service = replace(service, serves=True)  # its image has the health check
+    return replace(service, scales_to_zero=_scales_to_zero(service, rollout))
+
+
+def _scales_to_zero(job: Service, rollout: Rollout) -> bool:
+    if job.always_restarts or not job.has_count:
+        return False
+    own_setting = rollout.own_scaling(job.name)
+    if own_setting is not None:
+        return own_setting  # the user knows what starts it
+    return rollout.scales_finished_jobs and job.starts_from_zero and not job.may_be_a_server

@@ -102,7 +102,9 @@ def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of a replicated service's or job's Spec, with which no task is started."""
     mode = spec["Mode"]
     if "ReplicatedJob" in mode:
-        return {**spec, "Mode": {"ReplicatedJob": {**mode["ReplicatedJob"], "MaxConcurrent": 0}}}
+        # This is the count that ``docker service scale`` raises again.
+        job = {**mode["ReplicatedJob"], "TotalCompletions": 0}
+        return {**spec, "Mode": {"ReplicatedJob": job}}
     return {**spec, "Mode": {"Replicated": {**mode["Replicated"], "Replicas": 0}}}
 
 

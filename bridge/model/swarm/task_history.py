@@ -286,6 +286,14 @@ class TaskHistory:
         """
         return not any(task.live and not task.ghost for task in self.tasks)
 
+    def failed_run(self) -> Task | None:
+        """Return the crash with which a slot's latest run on the present spec has ended, if any."""
+        for slot in self.slots:
+            exited = slot.ended(EXITS, having=self.service.secret_ids)
+            if exited and outcome_of(exited[-1]) == TaskOutcome.CRASHED:
+                return exited[-1]
+        return None
+
     @property
     def changed_at(self) -> float:
         """When the swarm leader last wrote the service or a task, by its own clock."""

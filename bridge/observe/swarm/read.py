@@ -29,7 +29,7 @@ from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import fingerprint, frame_of, setup_of, surroundings_of
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
-from bridge.model.swarm.service import STACK, Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.text.times import instant
@@ -50,6 +50,7 @@ _NANO = 1_000_000_000
 _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
 _MOST_READS = 3
+_TRUE = frozenset(("1", "t", "true"))
 _WANTED_STATES = frozenset(("ready", "running"))
 
 Json = Mapping[str, Any]
@@ -410,7 +411,7 @@ def _service(raw: Json) -> Service | None:
         kind=_kind(spec),
         references=tuple(_references(spec)),
         previous=frozenset(ref.secret_id for ref in _references(previous)) if previous else None,
-        desired_tasks=int((raw.get("ServiceStatus") or {}).get("DesiredTasks", 0)),
+        desired_tasks=_desired_tasks(raw),
         runs_once=restart == "none",
         update=_update_state(status.get("State")),
         update_message=_message(status.get("Message")),
@@ -432,7 +433,30 @@ def _service(raw: Json) -> Service | None:
         replicated_job="ReplicatedJob" in mode,
         created=_seconds(raw.get("CreatedAt")),
         scaled=previous.get("Mode", mode) != mode,
+        completions=_completions(spec, 0),
+        forced=_force_counter(spec) > 0,
+        forced_last=_was_just_forced(spec, previous),
+        scheduled=labels.get(CRONJOB, "").lower() in _TRUE,
     )
+
+
+def _desired_tasks(raw: Json) -> int:
+    if _completions(raw["Spec"], 1) == 0:
+        return 0  # the engine gives a job's ``MaxConcurrent``, even if nothing is to run
+    return int((raw.get("ServiceStatus") or {}).get("DesiredTasks", 0))
+
+
+def _completions(spec: Json, default: int) -> int:
+    job = (spec.get("Mode") or {}).get("ReplicatedJob") or {}
+    return int(job.get("TotalCompletions", default))
+
+
+def _was_just_forced(spec: Json, previous: Json) -> bool:
+    return bool(previous) and _force_counter(spec) > _force_counter(previous)
+
+
+def _force_counter(spec: Json) -> int:
+    return int((spec.get("TaskTemplate") or {}).get("ForceUpdate") or 0)
 
 
 def _always_restarts(spec: Json, condition: str | None) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge import encode
+from bridge.decide.rollout.jobs import advice_for_held, left_at_zero
 from bridge.decide.versions.use import (
     RECOVERED,
     crash_loop_tasks,
@@ -17,7 +18,7 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Kind, Service, Task
+from bridge.model.swarm.service import LATELY, Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.report.terminal.rows import few
@@ -49,20 +50,22 @@ def of_services(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
             yield _not_updated(service, condition.name, swarm)
 
 
+def of_jobs_at_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
+    """Yield the jobs that the bridge has left at 0. They hold up nothing, but must be started."""
+    for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
+        if note := left_at_zero(job, swarm):
+            yield Obstacle(note)
+
+
 def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
     text = f"{service.name} is not updated, since that would run it again"
     if service.scales_to_zero:
         step = f"let {service.name} finish; if it is no job, give it `kind: server`"
         return Obstacle(text, step, holds=True)
-    if service.always_restarts:
-        step = f"give {service.name} `kind: worker`, since Swarm restarts it and it never finishes"
-        return Obstacle(text, step, holds=True)
-    step = "set `rollout.on_finished_job: scale_to_zero`, or " if service.has_count else ""
-    if service.kind == Kind.REPLICATED:
-        scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
-        return Obstacle(text, f"{step}once {service.name} has finished, `{scale}`", holds=True)
+    if service.has_count or not service.is_job:
+        return Obstacle(text, f"as for {service.name}, {advice_for_held(service)}", holds=True)
     remove = encode.shell("docker", "service", "rm", service.name)
-    step += f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
+    step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
     step += f" {secret} if it is listed"
     if not swarm.alias_by_id.keys().isdisjoint(service.docker_ids):
         step += "; the next deploy creates it again"
@@ -78,9 +81,12 @@ def of_untried(
     if newest.good:
         return
     untried = (swarm.service_by_name.get(name) for name in untried_by(newest, secret, swarm))
-    names = [service.name for service in untried if service and not service.desired_tasks]
-    if names:
-        text = f"no task has tried v{newest.identity.version}: {few(names)} is scaled to 0"
+    at_zero = [service for service in untried if service and not service.desired_tasks]
+    number = newest.identity.version
+    if jobs := [service.name for service in at_zero if service.is_job]:
+        yield Obstacle(f"v{number} awaits the next run of {few(jobs)}", holds=True)
+    if names := [service.name for service in at_zero if not service.is_job]:
+        text = f"no task has tried v{number}: {few(names)} is scaled to 0"
         yield Obstacle(text, f"scale {few(names)} up", holds=True)
 
 

@@ -473,7 +473,7 @@ class _Secret:
             waits_for += obstacles.of_crash_loop(current, swarm)
         if reached and (former := unretired(reached, self.versions, swarm)):
             waits_for += obstacles.of_former(reached, former, swarm)
-        return waits_for
+        return [*waits_for, *obstacles.of_jobs_at_zero(self.condition, swarm)]
 
     def _resumes(self, current: SecretVersion | None) -> str | None:
         temporary = {Reason.WINDOW_CLOSED}

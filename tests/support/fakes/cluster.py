@@ -12,11 +12,13 @@ LATE = "late"
 FIRST = "first"
 HASTY = "hasty"
 FATAL = "fatal"
+FLAWED = "flawed"
 """Contents on which tasks fail.
 
 ``POISON``: at once. ``DUD``: before they are seen to run, as the engine can miss a short life.
 ``LATE``: after three seconds. ``FIRST``: at once, in slot 1 only.
 ``HASTY``: after two seconds, with exit code 0.
+``FLAWED``: at the end of a run, in place of exit code 0.
 ``FATAL``: at once, with the exit code 255 that the tasks of a rebooted node have too.
 """
 
@@ -161,7 +163,7 @@ class Cluster:
         elif state == "running":
             if FATAL in self._contents(task):
                 self._set_status(task, "failed", _FATAL_EXIT)
-            elif self._fails(task):
+            elif self._fails(task) or (self._completes(task) and FLAWED in self._contents(task)):
                 self._set_status(task, "failed", EXIT)
             elif self._completes(task):
                 self._set_status(task, "complete")
@@ -280,7 +282,10 @@ def ended(task: Json) -> bool:
 
 def is_restarted(task: Json) -> bool:
     """Return whether a task that has ended gets a successor."""
-    return bool(task["Spec"]["RestartPolicy"]["Condition"] != "none")
+    condition = task["Spec"]["RestartPolicy"]["Condition"]
+    if condition == "on-failure":
+        return bool(task["Status"]["State"] != "complete")
+    return bool(condition != "none")
 
 
 def _takes_tasks(node: Json) -> bool:

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from math import inf
 
 from tests.support.fakes.cluster import Cluster, ended, is_restarted
-from tests.support.fakes.store import Json, Store, copied, replicas_of
+from tests.support.fakes.store import Json, Store, copied, desired_tasks_of, replicas_of
 
 _NANO = 1_000_000_000
 _MOVING = ("updating", "rollback_started")
@@ -171,7 +171,7 @@ class Orchestrator:
                 running.add(task["Slot"])
         slots = range(job["ReplicatedJob"]["TotalCompletions"])
         free = [slot for slot in slots if slot not in completed | running]
-        for slot in free[: replicas_of(service) - len(running)]:
+        for slot in free[: desired_tasks_of(service) - len(running)]:
             task = self._cluster.start(service, slot, desired="complete")
             task["JobIteration"] = dict(iteration)
 

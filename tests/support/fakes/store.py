@@ -97,20 +97,33 @@ def replicas_of(service: Json) -> int:
     return count_of(service["Spec"])
 
 
+def desired_tasks_of(service: Json) -> int:
+    """Return the engine's ``DesiredTasks``: for a job, how many tasks may run at once."""
+    job = service["Spec"]["Mode"].get("ReplicatedJob")
+    return int(job["MaxConcurrent"]) if job else replicas_of(service)
+
+
 def count_of(spec: Json) -> int:
-    """Return a spec's replicas, or how many tasks of a replicated job may run at once."""
+    """Return a spec's replicas, or the completions of a replicated job."""
     mode = spec["Mode"]
     if "ReplicatedJob" in mode:
-        return int(mode["ReplicatedJob"]["MaxConcurrent"])
+        return int(mode["ReplicatedJob"]["TotalCompletions"])
     return int(mode["Replicated"]["Replicas"])
 
 
 def with_count(spec: Json, count: int) -> Json:
-    """Return a spec with another count; a job's total of completions stays."""
+    """Return a spec with another count, as ``docker service scale`` writes it."""
     mode = spec["Mode"]
     if "ReplicatedJob" in mode:
-        return {**spec, "Mode": {"ReplicatedJob": mode["ReplicatedJob"] | {"MaxConcurrent": count}}}
+        job = mode["ReplicatedJob"] | {"TotalCompletions": count}
+        return {**spec, "Mode": {"ReplicatedJob": job}}
     return {**spec, "Mode": {"Replicated": {"Replicas": count}}}
+
+
+def forced(spec: Json) -> Json:
+    """Return a spec as ``docker service update --force`` writes it."""
+    template = spec["TaskTemplate"]
+    return {**spec, "TaskTemplate": template | {"ForceUpdate": template.get("ForceUpdate", 0) + 1}}
 
 
 def is_job(spec: Json) -> bool:

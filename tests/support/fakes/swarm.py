@@ -15,7 +15,15 @@ from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import Concealed
 from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.orchestrator import Orchestrator
-from tests.support.fakes.store import Clock, Json, Store, copied, frozen, references, replicas_of
+from tests.support.fakes.store import (
+    Clock,
+    Json,
+    Store,
+    copied,
+    desired_tasks_of,
+    frozen,
+    references,
+)
 
 _NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9._-]{0,62}[a-zA-Z0-9])?")
 _MAX_SECRET_BYTES = 512_000
@@ -142,7 +150,7 @@ class FakeSwarm:
         self.asked.append("services")
         services = copied([s for s in self._store.services.values() if not ids or s["ID"] in ids])
         for service in services:
-            service["ServiceStatus"] = {"DesiredTasks": replicas_of(service)}
+            service["ServiceStatus"] = {"DesiredTasks": desired_tasks_of(service)}
         return services
 
     def tasks(self, services: Collection[str] = ()) -> list[Json]:
@@ -276,6 +284,7 @@ class FakeSwarm:
         secrets: Iterable[Json] = (),
         restart: Json | None = None,
         job: bool = False,
+        labels: Mapping[str, str] | None = None,
         **update: Any,
     ) -> str:
         """Deploy a service; its tasks run at once.
@@ -296,7 +305,7 @@ class FakeSwarm:
         }
         spec: Json = {
             "Name": name,
-            "Labels": {},
+            "Labels": dict(labels or {}),
             "TaskTemplate": {
                 "ContainerSpec": {"Image": "i", "Env": [], "Secrets": list(secrets)},
                 "RestartPolicy": {"Condition": "any", "Delay": 0, **(restart or {})},

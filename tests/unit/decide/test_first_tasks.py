@@ -8,6 +8,7 @@ import pytest
 
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
+from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import HASTY, Cluster
 from tests.support.fakes.store import secrets_of
@@ -155,7 +156,10 @@ class Migration(Removed):
     def __init__(self):
         super().__init__(scales_finished_jobs=True)
         self.swarm.workers["migrate"] = 2
-        self.ids = {"migrate": self.swarm.deploy("migrate", 0, "pause", secrets=self.references())}
+        job = self.swarm.deploy(
+            "migrate", 0, "pause", secrets=self.references(), labels={STACK: "shop"}
+        )
+        self.ids = {"migrate": job}
         self.run()
 
     def run(self):

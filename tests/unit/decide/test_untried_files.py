@@ -9,6 +9,7 @@ import pytest
 from bridge.model.configuration.probe import Probe
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
+from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.store import with_count
@@ -26,7 +27,9 @@ class Split(Stack):
         if is_job:
             self.swarm.workers["migrate"] = seconds
         self.count = 1 if is_job else 0
-        self.migrate = self.swarm.deploy("migrate", 0, "pause", restart=restart)
+        self.migrate = self.swarm.deploy(
+            "migrate", 0, "pause", restart=restart, labels={STACK: "shop"}
+        )
         self.deploy()
         self.seconds_pass(30 + seconds)
 
@@ -102,7 +105,9 @@ def test_a_job_that_fails_on_its_own_file_takes_the_version_out_of_the_alias(mon
 def test_no_version_is_good_while_the_job_with_its_untried_file_still_runs_on_the_former():
     stack = Split(seconds=50)
     stack.deploy()
-    stack.swarm.edit(stack.migrate, lambda spec: spec["TaskTemplate"].update(ForceUpdate=1))
+    stack.swarm.edit(
+        stack.migrate, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Image="i2")
+    )
     stack.write("p2")
     stack.seconds_pass(120)
     assert (stack.alias, stack.is_good, stack.condition.unused) == ("u p2", False, ())

@@ -1,16 +1,12 @@
-"""`init` and `config convert` write `on_finished_job: scale_to_zero`, with a comment."""
+"""`init` writes `on_finished_job: scale_to_zero`, with a comment, and `config convert` does not."""
 
 from __future__ import annotations
 
-import pytest
 from click.testing import CliRunner
 
 from bridge.cli import cli
 from bridge.config import load
 from bridge.setup.first_config import Answers, config_text
-
-NONE = "deploy: {restart_policy: {condition: none}}"
-ON_FAILURE = "deploy: {restart_policy: {condition: on-failure}}"
 
 
 def _is_commented(text):
@@ -25,39 +21,18 @@ def test_init_scales_all_finished_jobs_to_zero(tmp_path):
     assert _is_commented(text)
 
 
-@pytest.mark.parametrize(
-    ("settings", "override", "is_job"),
-    [
-        (NONE, "", True),
-        (ON_FAILURE, "", True),
-        ("restart: 'on-failure:3'", "", True),
-        ("deploy: {mode: replicated-job}", "", True),
-        ("deploy: {mode: '${UNSET_MODE:-replicated-job}'}", "", True),
-        ("deploy: {replicas: 1}", NONE, True),
-        (NONE, "deploy: {replicas: 2}", True),
-        (NONE, "deploy: {restart_policy: {condition: any}}", False),
-        (ON_FAILURE, "ports: ['80:80']", False),
-        (ON_FAILURE, "healthcheck: {test: [CMD, 'true']}", False),
-        ("deploy: {mode: global-job}", "", False),
-        ("restart: 'no'", "", False),
-        ("deploy: {mode: '${UNSET_MODE:?}', restart_policy: 5}", "", False),
-        ("deploy: ", "", False),
-    ],
-)
-def test_convert_scales_each_job_to_zero(tmp_path, settings, override, is_job):
-    files = {
-        "stack.yml": f"services:\n  s:\n    {settings}\n"
-        "    secrets: [a, b, {source: b, target: c}]\n"
-        "secrets: {a: {external: true}, b: {external: true}}\n",
-        "second.yml": f"services:\n  s: {{{override}}}\n",
-        "bridge.yaml": "include: [shop.yaml]\n"
-        "vault: {address: 'https://v', auth: {method: token, token_file: t}}\n",
-    }
-    for name, text in files.items():
-        (tmp_path / name).write_text(text)
-    stack = [str(tmp_path / "stack.yml"), str(tmp_path / "second.yml")][: 2 if override else 1]
-    result = CliRunner().invoke(cli, ["config", "convert", *stack, "--stack", "shop"])
+def test_convert_gives_no_job_a_key_of_its_own(tmp_path):
+    """That key would scale a job too which cron starts with `--force`."""
+    (tmp_path / "stack.yml").write_text(
+        "services:\n  s:\n    deploy: {restart_policy: {condition: none}}\n    secrets: [a]\n"
+        "secrets: {a: {external: true}}\n"
+    )
+    (tmp_path / "bridge.yaml").write_text(
+        "include: [shop.yaml]\n"
+        "vault: {address: 'https://v', auth: {method: token, token_file: t}}\n"
+    )
+    arguments = ["config", "convert", str(tmp_path / "stack.yml"), "--stack", "shop"]
+    result = CliRunner().invoke(cli, arguments)
     assert result.exit_code == 0, result.output
     (tmp_path / "shop.yaml").write_text(result.stdout)
-    rollout = load(str(tmp_path / "bridge.yaml"), {}).desired.rollout
-    assert (rollout.scales_to_zero("shop_s"), _is_commented(result.stdout)) == (is_job, is_job)
+    assert load(str(tmp_path / "bridge.yaml"), {}).desired.rollout.own_scaling("shop_s") is None

@@ -179,25 +179,20 @@ def test_misspelled_file_gets_a_suggestion():
 
 
 @pytest.mark.parametrize(
-    ("completed", "unhealthy", "earlier_run", "finished"),
+    ("completed", "unhealthy", "phase"),
     [
-        (False, True, True, False),
-        (True, True, False, True),
-        (True, False, True, True),
-        (True, False, False, False),
+        (False, True, Phase.PROGRESSING),
+        (True, True, Phase.FAILED),
+        (True, False, Phase.PROGRESSING),
     ],
-    ids=["server", "repaired job", "job that always exits", "first exit"],
+    ids=["server", "repaired job or dead server", "first exit"],
 )
-def test_exit_code_0_finishes_a_rollout_only_with_more_evidence(
-    completed, unhealthy, earlier_run, finished
-):
-    api, exited = service_of("api"), {"state": "complete", "desired_state": "shutdown"}
-    tasks = [task_of(api, "db_v2", **exited)]
-    if earlier_run:
-        tasks.append(task_of(api, "db_v1", number=2, **exited))
+def test_exit_code_0_finishes_no_rollout(completed, unhealthy, phase):
+    task = task_of(service_of("api"), "db_v2", state="complete", desired_state="shutdown")
     labels = GOOD | opened("db_v1", unhealthy=unhealthy)
-    plan = plan_of(DESIRED, world_with(GOOD, labels, on="db_v2", tasks=tasks, completed=completed))
-    assert plan.rollouts["api"].phase == (Phase.BAKING if finished else Phase.PROGRESSING)
+    plan = plan_of(DESIRED, world_with(GOOD, labels, on="db_v2", tasks=[task], completed=completed))
+    assert plan.rollouts["api"].phase == phase
+    assert not any(note.put for note in actions_of(plan, Annotate))
 
 
 @pytest.mark.parametrize("scaled_up", [False, True])

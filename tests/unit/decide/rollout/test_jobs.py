@@ -31,14 +31,15 @@ from tests.support.builders import (
 
 GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
 SCALES = Rollout(scales_finished_jobs=True)
-MIGRATE = service_of("migrate", "db_v1", runs_once=True, written=NOW - 900)
+MIGRATE = service_of("migrate", "db_v1", runs_once=True, stack="shop", written=NOW - 900)
 REPLICATED_JOB = replace(MIGRATE, runs_once=False, kind=Kind.JOB, replicated_job=True)
 ON_FAILURE = replace(MIGRATE, runs_once=False, may_complete=True, completed=True)
+SCHEDULED = replace(MIGRATE, stack="", forced=True, scheduled=True)
 RECORD = "vault-bridge.roll.id-migrate"
 
 
-def scene(service=MIGRATE, rollout=SCALES, state="complete", ago=100.0, labels=None):
-    task = task_of(service, "db_v1", state=state, seen=NOW - ago, written=NOW - ago)
+def scene(service=MIGRATE, rollout=SCALES, state="complete", ago=100.0, labels=None, error=""):
+    task = task_of(service, "db_v1", state=state, seen=NOW - ago, written=NOW - ago, error=error)
     secrets = [secret_of(1, labels={**GOOD, **(labels or {})}), secret_of(2)]
     world = world_of(document(2), secrets, [service], [task])
     world = replace(world, swarm=with_kinds(world.swarm, rollout))
@@ -53,7 +54,7 @@ def held(*args, **kwargs):
     return condition
 
 
-@pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB, ON_FAILURE])
+@pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB, SCHEDULED])
 def test_a_finished_job_is_updated_and_scaled_to_0_in_one_write(service):
     (roll,) = actions_of(plan_of(*scene(service)), RollService)
     assert (roll.scales_to_zero, roll.job_index) == (True, service.index)
@@ -72,7 +73,7 @@ def test_a_plan_shows_the_new_count():
         ({"Replicated": {"Replicas": 2}}, {"Replicated": {"Replicas": 0}}),
         (
             {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 3}},
-            {"ReplicatedJob": {"MaxConcurrent": 0, "TotalCompletions": 3}},
+            {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 0}},
         ),
     ],
 )
@@ -131,17 +132,70 @@ def test_a_hold_names_the_key(service, rollout, advice):
     assert advice in condition.message
 
 
-def test_a_server_that_has_stopped_is_not_scaled_to_0():
-    baked = RollRecord(before=(), index=1, at=timestamp(NOW - 600), done=timestamp(NOW - 500))
-    assert held(ON_FAILURE, labels={RECORD: baked.write()}).state == State.DEGRADED
+NOT_CERTAIN = {
+    "on-failure": ON_FAILURE,
+    "health check": replace(MIGRATE, serves=True),
+    "no stack": replace(MIGRATE, stack=""),
+    "forced": replace(MIGRATE, forced=True),
+    "forced replicated job": replace(REPLICATED_JOB, forced=True, scheduled=True),
+}
 
 
-def test_an_on_failure_job_is_still_a_job_in_its_next_run():
-    (note,) = (n for n in actions_of(plan_of(*scene(ON_FAILURE)), Annotate) if RECORD in n.put)
-    closed = replace(RollRecord.read(note.put[RECORD]), done=timestamp(NOW - 200))
-    deployed = replace(ON_FAILURE, completed=False)
-    condition = held(deployed, state="running", labels={RECORD: closed.write()})
-    assert condition.reason == Reason.WOULD_RERUN
+@pytest.mark.parametrize("case", NOT_CERTAIN)
+def test_the_general_key_scales_only_a_certain_job_that_is_started_again(case):
+    service = NOT_CERTAIN[case]
+    assert held(service).state != State.SYNCED
+    own_keys = replace(SCALES, services=(ServiceRule("migrate", ServiceKind.JOB, True),))
+    (roll,) = actions_of(plan_of(*scene(service, own_keys)), RollService)
+    assert roll.scales_to_zero
+
+
+def test_a_task_that_was_stopped_as_unhealthy_has_not_finished():
+    error = "task: non-zero exit (143): dockerexec: unhealthy container"
+    assert held(state="failed", error=error).state == State.DEGRADED
+
+
+def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_job():
+    guess = RollRecord(before=(), index=1, at=timestamp(NOW - 600), job=True)
+    labels = {RECORD: replace(guess, done=timestamp(NOW - 500)).write()}
+    own_key = Rollout(services=(ServiceRule("migrate", None, True),))
+    assert held(ON_FAILURE, own_key, labels=labels).state != State.SYNCED
+    running = scene(replace(ON_FAILURE, completed=False), own_key, "running", labels=labels)
+    (roll,) = actions_of(plan_of(*running), RollService)
+    assert not roll.scales_to_zero
+
+
+def at_zero(service, **fields):
+    """Return the service's condition once the bridge has scaled it to 0."""
+    (note,) = (n for n in actions_of(plan_of(*scene(service)), Annotate) if RECORD in n.put)
+    closed = replace(RollRecord.read(note.put[RECORD]), done=timestamp(NOW), untried=True)
+    references = service_of("migrate", "db_v2").references
+    scaled = replace(service, references=references, desired_tasks=0, completions=0, **fields)
+    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={RECORD: closed.write()})]
+    plan = plan_of(desired_of("migrate"), world_of(document(2), secrets, [scaled], []))
+    return plan.conditions[0].services[0]
+
+
+@pytest.mark.parametrize(
+    ("service", "count"), [(MIGRATE, 1), (replace(REPLICATED_JOB, completions=7), 7)]
+)
+def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
+    command = f"`docker service scale migrate={count} --detach`"
+    (roll,) = actions_of(plan_of(*scene(service)), RollService)
+    assert command in roll.why
+    condition = at_zero(service)
+    assert (condition.state, command in condition.message) == (State.SYNCED, True)
+
+
+def test_a_forced_start_that_has_run_nothing_is_reported():
+    assert at_zero(MIGRATE, forced=True, forced_last=True).state == State.DEGRADED
+
+
+@pytest.mark.parametrize(("state", "expected"), [("failed", "Degraded"), ("complete", "Synced")])
+def test_a_failed_run_is_reported_without_a_rollback_target(state, expected):
+    task = task_of(MIGRATE, "db_v1", state=state, error="task: non-zero exit (1)")
+    world = world_of(document(1), [secret_of(1)], [MIGRATE], [task])
+    assert plan_of(desired_of("migrate"), world).conditions[0].state == expected
 
 
 def test_kind_job_protects_a_first_run_and_kind_server_replaces_the_guess():
@@ -153,3 +207,15 @@ def test_kind_job_protects_a_first_run_and_kind_server_replaces_the_guess():
     for service in (ON_FAILURE, MIGRATE):
         (roll,) = actions_of(plan_of(*scene(service, as_server)), RollService)
         assert not roll.scales_to_zero
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_a_job_gets_a_candidate_after_the_servers(replicas):
+    desired, world = scene()
+    api = service_of("api", "db_v1", desired_tasks=replicas)
+    swarm = world.swarm
+    tasks = (*swarm.tasks, *[task_of(api, "db_v1")] * replicas)
+    world = replace(world, swarm=replace(swarm, services=(*swarm.services, api), tasks=tasks))
+    desired = desired_of("migrate", "api", rollout=replace(SCALES, max_in_flight=2))
+    rolled = {roll.service_name for roll in actions_of(plan_of(desired, world), RollService)}
+    assert rolled == ({"api"} if replicas else {"api", "migrate"})

@@ -210,11 +210,11 @@ def test_forces_adds_a_notice_only_for_an_expiring_credential(expiring):
 
 
 @pytest.mark.parametrize(
-    ("exited", "written", "state"),
-    [(50, -5, State.DEGRADED), (0.5, -5, State.SYNCED), (50, 40, State.SYNCED)],
+    ("exited", "written"),
+    [(50, -5), (0.5, -5), (50, 40)],
     ids=["outlasted its bake", "finished in its rollout", "was run again since"],
 )
-def test_exit_code_0_is_an_outage_for_tasks_that_had_baked(exited, written, state):
+def test_exit_code_0_is_not_healthy_without_a_kind(exited, written):
     baked = NOW - 100
     api = service_of("api", "db_v1", completed=True, written=baked + written)
     task = task_of(api, "db_v1", state="complete", desired_state="shutdown", seen=baked + exited)
@@ -222,8 +222,9 @@ def test_exit_code_0_is_an_outage_for_tasks_that_had_baked(exited, written, stat
     (condition,) = plan_of(
         desired_of("api"), world_of(document(1), db[:1], [api], [task])
     ).conditions
-    assert condition.state == state
-    assert "exited with 0" in condition.services[0].message
+    assert condition.state == State.DEGRADED
+    assert "`kind: job`" in condition.message
+    assert "`kind: server`" in condition.message
     rotated = plan_of(desired_of("api"), world_of(document(2), db, [api], [task]))
     assert (sent(rotated), reason_of_api(rotated)) == ([], Reason.WOULD_RERUN)
 

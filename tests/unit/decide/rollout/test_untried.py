@@ -147,14 +147,15 @@ def test_service_is_rolled_back_if_its_first_tasks_keep_crashing() -> None:
     assert [swap.to_name for swap in roll.swaps] == ["db_v1"]
 
 
-def test_task_that_completes_proves_the_version() -> None:
-    """With `on-failure` no other task follows, and a rollback would run the service again."""
+def test_task_that_completes_proves_nothing_without_a_kind() -> None:
+    """It may be a server that has stopped, or a job that a rollback would run again."""
     exited = task_of(service_of("api"), "db_v2", state="complete", desired_state="shutdown")
-    plan, _ = after(desired_of("api"), _scaled_up(exited, labels=record(untried=True)), 0, 9, 18)
-    closed = written(plan)["db_v2"]
-    assert (bool(closed.done), closed.untried) == (True, False)
-    proved = {f"{ROLL}id-api": closed.write()}
-    assert is_good(plan_of(desired_of("api"), _scaled_up(exited, labels=proved)))
+    world = _scaled_up(exited, labels=record(untried=True))
+    (service,) = world.swarm.services
+    stopped = replace(world.swarm, services=(replace(service, completed=True),))
+    plan, _ = after(desired_of("api"), replace(world, swarm=stopped), 0, 9, 18, 9000)
+    assert plan.conditions[0].state == State.DEGRADED
+    assert not plan.chains
 
 
 def test_failure_on_a_version_that_others_proved_is_reported_with_the_rollback_command() -> None:

@@ -9,11 +9,11 @@ import pytest
 from bridge.decide.context import Context
 from bridge.decide.services.workers import usual_run
 from bridge.model.configuration.desired import ServiceKind
-from bridge.model.cycle.actions import WakeUpdater
+from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import UpdateState
-from tests.support.builders import NOW, actions_of, plan_of, task_of
+from tests.support.builders import NOW, actions_of, after, plan_of, reference, task_of
 from tests.unit.decide.services.test_workers import (
     API,
     BAKED,
@@ -29,11 +29,11 @@ WORKER = replace(API, declared=ServiceKind.WORKER)
 SERVER = replace(API, declared=ServiceKind.SERVER)
 
 
-def rolling(tasks, run, service=API):
+def rolling(tasks, run, service=API, **record):
     """Return the world of an open rollout, whose former version's shortest run was ``run``."""
     result = world(tasks, OPEN, service)
     former, new = result.swarm.secrets
-    label = {f"vault-bridge.roll.{API.id}": replace(OPEN, run=run).write()}
+    label = {f"vault-bridge.roll.{API.id}": replace(OPEN, run=run, **record).write()}
     secrets = (former, replace(new, labels={**new.labels, **label}))
     return replace(result, swarm=replace(result.swarm, secrets=secrets))
 
@@ -163,3 +163,53 @@ def test_a_deploy_that_a_timers_exit_has_paused_is_resumed_if_it_holds_a_former_
     )
     plan = plan_of(DESIRED, world([replace(exited, id="t1"), waiting], None, paused))
     assert bool(actions_of(plan, WakeUpdater)) == is_resumed
+
+
+def after_minutes(minutes, tasks, service, **record):
+    """Return the reason once the bridge has watched an open rollout for some minutes."""
+    result = rolling(tasks, 60.0, service, **record)
+    plan, _ = after(DESIRED, result, *range(0, round(minutes * 60) + 1, 10))
+    return plan.conditions[0].reason
+
+
+@pytest.mark.parametrize(
+    ("service", "longest", "minutes", "is_proved"),
+    [
+        (TIMER, 60, 1.5, False),
+        (TIMER, 60, 2.5, True),
+        (TIMER, 3600, 20, False),
+        (WORKER, 60, 1.5, False),
+        (WORKER, 3600, 1, True),
+        (replace(TIMER, declared=ServiceKind.WORKER), 0, 9, False),
+        (replace(TIMER, declared=ServiceKind.WORKER), 0, 11, True),
+    ],
+)
+def test_a_run_that_has_not_ended_proves_only_by_outlasting(service, longest, minutes, is_proved):
+    reason = after_minutes(minutes, slot(last="running"), service, longest_run=longest)
+    assert reason == (Reason.CONVERGED if is_proved else Reason.BAKING)
+
+
+def test_one_short_run_of_a_timer_is_a_success():
+    assert after_minutes(1, ran_once(4), TIMER, longest_run=60) == Reason.CONVERGED
+
+
+def test_a_task_that_waits_for_its_delay_neither_fails_nor_proves_a_version():
+    exited, waiting = ran_once()
+    tasks = [replace(exited, secret_ids=frozenset({"id-db_v1"})), waiting]
+    assert after_minutes(20, tasks, TIMER, longest_run=2) == Reason.BAKING
+
+
+@pytest.mark.parametrize(("state", "is_blamed"), [("complete", False), ("failed", True)])
+def test_swarms_rollback_blames_a_version_only_for_a_failed_task(state, is_blamed):
+    rolled_back = replace(
+        WORKER,
+        references=(reference("db_v1"),),
+        previous=None,
+        update=UpdateState.ROLLBACK_COMPLETED,
+        update_started=NOW - 50,
+        update_message="update rolled back due to failure or early termination of task t1",
+    )
+    task = replace(ran_once(1)[0], id="t1", state=state)
+    notes = actions_of(plan_of(DESIRED, rolling([task], 45.0, rolled_back)), Annotate)
+    reasons = {note.reason for note in notes}
+    assert reasons == {Reason.ROLL_FAILED if is_blamed else Reason.CANNOT_START}
