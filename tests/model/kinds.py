@@ -207,11 +207,19 @@ class Exiting(Promises):
         ]
         return well[: count_of(self.spec_of_a())]
 
+    def _slots_that_rest(self, raw: Json) -> set[int]:
+        resting = (t for t in self.running(raw["ID"]) if t["Status"]["State"] == "complete")
+        return {task["Slot"] for task in resting}
+
     def _is_in_flight(self, update: Update, raw: Json) -> bool:
-        """An update of ``a`` has converged once each slot has started a task."""
+        """An update of ``a`` has converged once each slot has started a task, or is resting."""
         if self.form is None or raw["ID"] != self.ids["a"]:
             return super()._is_in_flight(update, raw)
-        has_converged = len(self.up_to_date(raw)) >= replicas_of(raw)
+        slots = {task["Slot"] for task in self.up_to_date(raw)}
+        for task in self.swarm.tasks([raw["ID"]]):
+            if task["DesiredState"] == "ready" and task["Spec"] == update.template:
+                slots |= {task["Slot"]} & self._slots_that_rest(raw)
+        has_converged = len(slots) >= replicas_of(raw)
         return not has_converged and super()._is_in_flight(update, raw)
 
 

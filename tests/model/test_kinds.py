@@ -121,6 +121,15 @@ def test_a_worker_stays_one_if_its_first_rollout_replaces_a_lost_credential(form
         assert model.is_reported_synced("db"), model.plan.conditions
 
 
+def test_a_timer_whose_run_ends_as_its_update_begins_blames_no_version():
+    """Swarm creates that run's successor with the new version, and lets it wait for an hour."""
+    settings = {"declared": True, "action": "continue", "replicas": (2, 2, 2), "lags": True}
+    model = with_a("hourly timer", KindDeploys, waves=(("[ac]",), ("b",)), **settings)
+    model.a_node_is_drained(node="n3")
+    model.a_whole_rotation(path="db", kind="late")
+    model.teardown()
+
+
 @pytest.mark.parametrize("every", [0, 9], ids=["undisturbed", "deploys cut its runs short"])
 @pytest.mark.parametrize("value", ["good", FLAWED])
 def test_a_timer_is_judged_by_the_end_of_a_whole_run(value, every):
