@@ -26,6 +26,7 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.labels import (
     ACCESSOR,
     AT_ONCE,
+    CHAIN,
     CHAIN_EXPIRES,
     CRASHES,
     DEAD,
@@ -77,6 +78,7 @@ class Leased:
             the one before, including this one.
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
             it answers, RFC 3339; empty if that path was not read when it was mirrored.
+        chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
     """
 
     role: str
@@ -97,6 +99,7 @@ class Leased:
     dead: str = ""
     crashes: int = 0
     requests_after: str = ""
+    chain: str = ""
 
     @property
     def is_tracked(self) -> bool:
@@ -135,6 +138,7 @@ class Leased:
             dead=labels.get(DEAD, ""),
             crashes=int(crashes) if crashes.isdecimal() else 0,
             requests_after=labels.get(REQUESTS_AFTER, ""),
+            chain=labels.get(CHAIN, ""),
         )
 
 
