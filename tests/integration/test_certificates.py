@@ -93,6 +93,46 @@ def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pk
     assert not _is_revoked(lab, pki, _served(lab))
 
 
+def _cross_sign(lab: Lab, mount: str, parent: str, csr: str, name: str) -> None:
+    """Sign an intermediate with a root, and import it as an issuer of that name."""
+    request = {"csr": csr, "common_name": "intermediate", "ttl": "40h"}
+    signed = lab.vault.put(f"{mount}/issuer/{parent}/sign-intermediate", **request)["data"]
+    imported = lab.vault.put(f"{mount}/issuers/import/cert", pem_bundle=signed["certificate"])
+    (issuer,) = imported["data"]["imported_issuers"]
+    lab.vault.put(f"{mount}/issuer/{issuer}", issuer_name=name)
+
+
+@pytest.mark.parametrize("may_read_issuers", [True, False], ids=["policy", "earlier-policy"])
+def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
+    lab: Lab, pki: str, may_read_issuers: bool
+) -> None:
+    names = {"common_name": "intermediate", "key_type": "ec"}
+    csr = lab.vault.put(f"{pki}/intermediate/generate/internal", **names)["data"]["csr"]
+    _cross_sign(lab, pki, "first", csr, "signer")
+    lab.vault.put(f"{pki}/issuer/signer", issuer_name="signer", manual_chain=["self", "first"])
+    _role(lab, pki, "web", issuer_ref="signer")
+    lab.service("web", replicas=1)
+    lab.issued("leaf", {}, pki=_section(pki), template="{{ certificate }}{{ private_key }}")
+    _serve(lab, pki)
+    if not may_read_issuers:
+        lab.vault.policy(lab.name("policy"), lab.cli("policy").replace("/issuer/*", "/unused"))
+    lab.sync()
+    _new_issuer(lab, pki, "second")
+    _cross_sign(lab, pki, "second", csr, "crossed")
+    lab.sync()
+    assert lab.versions("tls_ca_chain") == {1}  # the signer's chain is as it was
+
+    chain = ["self", "crossed", "second"]
+    lab.vault.put(f"{pki}/issuer/signer", issuer_name="signer", manual_chain=chain)
+    lab.sync()
+    (served,) = lab.swarm.read(lab.name("web"), lab.name("tls_ca_chain"))
+    certificates = x509.load_pem_x509_certificates(served.encode())
+    issuers = [certificate.issuer.rfc4514_string() for certificate in certificates]
+    assert issuers == ["CN=first", "CN=second", "CN=second"]
+    lab.sync()
+    assert (max(lab.versions("tls_ca_chain")), lab.versions("leaf")) == (2, {1})
+
+
 def test_without_revoke_the_former_certificate_is_shown_as_valid(lab: Lab, pki: str) -> None:
     lab.service("web")
     _serve(lab, pki)

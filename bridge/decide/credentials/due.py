@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.chains import has_former_chain
 from bridge.decide.credentials.crashes import why_suspected
 from bridge.decide.credentials.stage import Generation, forced_from, generation_of
 from bridge.decide.credentials.usable import rolled_back, usable_of
@@ -64,8 +65,8 @@ def due_of(target: Target, generations: Sequence[Generation], context: Context) 
 
     1. ``rotate_before`` ahead of the maximum expiry of the one in use, if a successor lasts longer.
     2. At the age of ``rotate_every``.
-    3. At once if a newer version of ``rotate_on`` requests it, its source reports it outdated, or
-       tasks crash on it.
+    3. At once if a newer version of ``rotate_on`` requests it, its source reports it outdated, a
+       file holds a former chain, or tasks crash on it.
     4. After an operator's rollback, by none of these: only the expiry of the one in use forces it.
     5. At once, in any case, if its alias cannot get the value of the one in use.
     """
@@ -102,6 +103,8 @@ def _due_by_rules(target: Target, generations: Sequence[Generation], context: Co
         reasons.append((started + rules.rotate_every, f"it was made at {timestamp(started)}"))
     if newest.outdated:
         reasons.append((context.now, newest.outdated))
+    elif has_former_chain(newest.mirror, target.secret.content, context):
+        reasons.append((context.now, "the chain of its issuer has changed"))
     if suspicion := why_suspected(newest.mirror, context):
         reasons.append((context.now, suspicion))
     request = asked_in_vault(target, newest.mirror, context.vault)

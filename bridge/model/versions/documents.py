@@ -116,6 +116,8 @@ class IssuerDocument:
         revoked: The subject of a revoked certificate in its chain; otherwise empty.
         unfit: Why it cannot sign the requested certificate, although it is valid; otherwise empty.
         truncates: Whether Vault shortens a certificate to ``expires``.
+        chain: The digest of its ``ca_chain``; empty if that was not read.
+        chain_signed: When the newest certificate in it was signed, seconds since the epoch.
     """
 
     issuer: str
@@ -124,6 +126,8 @@ class IssuerDocument:
     revoked: str = field(default="", kw_only=True)
     unfit: str = field(default="", kw_only=True)
     truncates: bool = field(default=False, kw_only=True)
+    chain: str = field(default="", kw_only=True)
+    chain_signed: float = field(default=0.0, kw_only=True)
 
 
 NEVER_ROTATED = "0001-01-01T00:00:00Z"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -32,6 +33,11 @@ def read_all(pem: str) -> list[Certificate]:
 def fingerprint(certificate: Certificate) -> str:
     """Return the SHA-256 fingerprint, as labels keep it."""
     return certificate.fingerprint(SHA256()).hex()
+
+
+def digest(certificates: Iterable[Certificate]) -> str:
+    """Return a digest of a chain, in its order, as labels keep it."""
+    return hashlib.sha256(" ".join(map(fingerprint, certificates)).encode()).hexdigest()
 
 
 def serial(certificate: Certificate) -> str:

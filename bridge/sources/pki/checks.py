@@ -15,13 +15,10 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.checks import OUTAGE, span
 from bridge.sources.pki import keystore, names, requests
-from bridge.sources.pki.source import FIELDS, PkiRole
+from bridge.sources.pki.source import BACKDATED, FIELDS, PkiRole
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
-
-_BACKDATED = 30.0
-"""Seconds by which Vault backdates a certificate unless the role says otherwise."""
 
 
 def check_older_policy(
@@ -64,7 +61,7 @@ def check_validity(
 ) -> Iterator[Finding]:
     """Report settings and clock skew that make a new certificate invalid, or Vault refuse it."""
     messages = []
-    if vault_ahead > (role.get("not_before_duration") or _BACKDATED) or -vault_ahead >= lifetime:
+    if vault_ahead > (role.get("not_before_duration") or BACKDATED) or -vault_ahead >= lifetime:
         messages.append(f"no new certificate is valid now, since {clock_difference(vault_ahead)}")
     if moment(role.get("not_before") or "") > now:
         messages.append(f'no certificate is valid before {role["not_before"]}: set `not_before=""`')

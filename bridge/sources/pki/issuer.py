@@ -11,7 +11,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.documents import IssuerDocument
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
-from bridge.sources.pki.source import PkiRole
+from bridge.sources.pki.source import BACKDATED, PkiRole
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -39,6 +39,7 @@ def look(vault: Vault, source: PkiRole, reference: str, *, patient: bool) -> Iss
     revoked = (
         signer if entry.get("revoked") else _revoked_issuer(vault, source, path, patient=patient)
     )
+    certificates = [chain.read(pem) for pem in entry.get("ca_chain") or ()] or [signer]
     return IssuerDocument(
         chain.fingerprint(signer),
         chain.ends(first_to_expire),
@@ -46,6 +47,8 @@ def look(vault: Vault, source: PkiRole, reference: str, *, patient: bool) -> Iss
         revoked=chain.name(revoked) if revoked else "",
         unfit=_unfit_reason(entry, source, path),
         truncates=first_to_expire == signer and entry.get("leaf_not_after_behavior") == "truncate",
+        chain=chain.digest(certificates),
+        chain_signed=max(map(chain.starts, certificates)) + BACKDATED,
     )
 
 

@@ -14,7 +14,7 @@ from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import IssuerDocument
-from bridge.model.versions.labels import CHAIN_EXPIRES, EXPIRES
+from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.checks import clock_difference
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[], NewCredential]:
     """Return the call that issues a certificate, after all checks that need none.
 
-    The recorded issuer is read in the same way as by a poll. Two different ways to identify it
-    could disagree forever.
+    The recorded issuer and chain are read in the same way as by a poll. Two different ways to
+    identify them could disagree forever.
     """
     passwords = keystore.passwords_of(action.content)
     issuer = requests.issuer_of(vault, source)
@@ -73,7 +73,7 @@ def _with_labels_and_keystores(
     alias: str,
     passwords: Mapping[str, Concealed],
 ) -> NewCredential:
-    labels = dict(credential.labels)
+    labels = {**credential.labels, CHAIN: issuer.chain}
     if issuer.expires < moment(labels[EXPIRES]):
         labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
     files = {

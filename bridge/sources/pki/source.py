@@ -21,6 +21,9 @@ from bridge.model.versions.source import Ending, Identity, Source, StoredLease, 
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
+BACKDATED = 30.0
+"""Seconds by which Vault backdates a certificate unless the role says otherwise."""
+
 PARAMETERS = (
     "alt_names",
     "common_name",

@@ -38,6 +38,7 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.labels import (
+    CHAIN,
     CHAIN_EXPIRES,
     DEAD,
     EXPIRES,
@@ -116,6 +117,26 @@ def test_certificate_is_renewed_at_rotate_before_of_its_life() -> None:
 def test_another_issuer_counts_only_if_it_was_read_after_the_certificate_was_made() -> None:
     world = _world(certificate(1, 1), issuer=replace(ISSUER, issuer="second"))
     assert _issue_reasons(_plan(world)) == [Reason.ROTATION_DUE]
+    stale = replace(world.vault, asked={REVOKES: NOW - 2 * HOUR})
+    assert not _issue_reasons(_plan(replace(world, vault=stale)))
+
+
+@pytest.mark.parametrize(
+    ("labels", "chain", "signed_hours_ago", "is_due"),
+    [
+        ({CHAIN: "old"}, "new", 9, True),
+        ({CHAIN: "old"}, "old", 0, False),
+        ({CHAIN: "old"}, "", 0, False),  # an earlier release has read the issuer
+        ({}, "new", 0, True),
+        ({}, "new", 9, False),  # an upgrade alone renews nothing
+    ],
+)
+def test_a_changed_chain_counts_if_it_was_read_after_the_certificate_was_made(
+    labels: dict[str, str], chain: str, signed_hours_ago: int, is_due: bool
+) -> None:
+    issuer = replace(ISSUER, chain=chain, chain_signed=NOW - signed_hours_ago * HOUR)
+    world = _world(certificate(1, 1, **labels), issuer=issuer)
+    assert _issue_reasons(_plan(world)) == [Reason.ROTATION_DUE] * is_due
     stale = replace(world.vault, asked={REVOKES: NOW - 2 * HOUR})
     assert not _issue_reasons(_plan(replace(world, vault=stale)))
 
