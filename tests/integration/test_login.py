@@ -315,6 +315,6 @@ def test_expiry_of_the_bridges_secret_id_is_shown(lab: Lab, approle: tuple[str, 
     file.write_text(lab.vault.make_secret_id(mount))
     lab.cli("sync")
     assert lab.json("status")["credential"]["ends"].endswith("Z")
-    assert "The bridge's secret id for Vault expires at" in lab.cli("status")
+    assert "The bridge's credential for Vault expires at" in lab.cli("status")
     messages = [finding["message"] for finding in lab.json("check")["findings"]]
     assert any("put a fresh one into its file" in message for message in messages)

@@ -168,7 +168,7 @@ def _credential_banners(expires: float | None, now: float) -> Iterator[Banner]:
     """Yield a warning if the bridge's own Vault credential, which nothing renews, expires soon."""
     if expires is not None and expires - now < CREDENTIAL_SOON:
         title = f"The bridge's own credential expires {until(expires - now)}"
-        text = f"Its secret id for Vault expires at {exact(expires)}."
+        text = f"Its secret id or token for Vault expires at {exact(expires)}."
         yield Banner(Tone.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 

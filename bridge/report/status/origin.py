@@ -112,7 +112,7 @@ def print_credential(expires: float | None, console: Console, now: float) -> Non
     if expires is None:
         return
     text = (
-        f"The bridge's secret id for Vault expires at {timestamp(expires)},"
+        f"The bridge's credential for Vault expires at {timestamp(expires)},"
         f" in {largest_unit(expires - now)}."
     )
     console.print(Text(text, style="bold" if expires - now < CREDENTIAL_SOON else ""))
