@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.jobs import EITHER_KIND, left_at_zero, run_command
+from bridge.decide.rollout.jobs import EITHER_KIND, how_to_run, left_at_zero
 from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.rollback import undo_advice
 from bridge.decide.rollout.service import ServiceRollout
@@ -13,7 +13,8 @@ from bridge.decide.versions.failing import fails_after_all
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING
+from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 
 
@@ -80,15 +81,23 @@ def report_job_at_zero(rollout: ServiceRollout) -> None:
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.has_count):
         return
-    record = swarm.latest_record(service)
-    if record and record.untried and service.forced_last and not service.scheduled:
-        command = run_command(service, record.scaled_from or 1)
-        message = f"it was started with `--force`, which runs nothing at 0: `{command}` runs it"
-        _report_unhealthy(rollout, message)
+    if _is_started_in_vain(service, swarm):
+        message = "it was started with `--force`, which runs nothing at 0"
+        _report_unhealthy(rollout, f"{message}: {how_to_run(service, swarm)}")
     elif note := left_at_zero(service, swarm):
         for name, condition in rollout.conditions.items():
             if condition.reason == Reason.UP_TO_DATE:
                 rollout.report(name, condition.state, condition.reason, note)
+
+
+def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
+    """Return whether somebody forces updates of a job that the bridge has updated at 0."""
+    record = swarm.latest_record(job)
+    if record is None or not record.untried or job.scheduled:
+        return False
+    # The general key scales no job that was forced before, so this one has been forced since.
+    forced_since = record.scaled_from and job.forced and not job.scales_to_zero
+    return bool(job.forced_last or forced_since)
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str) -> None:

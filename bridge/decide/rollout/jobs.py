@@ -57,7 +57,7 @@ def advice_for_held(service: Service) -> str:
     if service.may_be_a_server:
         return f"it has a health check or a port, as a server does: {EITHER_KIND}"
     if service.starts_from_zero:
-        return "set `rollout.on_finished_job: scale_to_zero`, which updates it at a count of 0"
+        return "set `rollout.on_finished_job: scale_to_zero`, and remove any `hold` of its own"
 
     cause = "somebody starts it with `--force`" if service.forced else "no deploy starts it"
     start = run_command(service, service.count)
@@ -76,10 +76,22 @@ def run_command(job: Service, count: int) -> str:
 
 
 def left_at_zero(job: Service, swarm: SwarmView) -> str | None:
-    """Return a message with the command that runs a job, if the bridge has scaled it to 0."""
-    if count := count_before_scaling(job, swarm):
-        return f"the job {job.name} was scaled to 0, and `{run_command(job, count)}` runs it"
+    """Return a message that says how to run a job, if the bridge has scaled it to 0."""
+    if count_before_scaling(job, swarm) or _allows_no_task(job):
+        return f"the job {job.name} was scaled to 0: {how_to_run(job, swarm)}"
     return None
+
+
+def how_to_run(job: Service, swarm: SwarmView) -> str:
+    """Return the step that runs a job which is at 0."""
+    if _allows_no_task(job):
+        return "its `MaxConcurrent` is 0, so deploy its stack again, or create it again"
+    return f"`{run_command(job, count_before_scaling(job, swarm) or 1)}` runs it"
+
+
+def _allows_no_task(job: Service) -> bool:
+    """Return whether it was scaled as release 0.2.0 did, which no Docker command undoes."""
+    return job.completions > 0 and not job.desired_tasks
 
 
 def count_before_scaling(job: Service, swarm: SwarmView) -> int:

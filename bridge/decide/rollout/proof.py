@@ -90,7 +90,7 @@ def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if version.leased or not service.is_job or version.id not in service.secret_ids:
         return False
     tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
-    return any(task.state == "complete" or (task.running and rollout.baked) for task in tasks)
+    return any(task.state == "complete" for task in tasks)  # a run may fail at its very end
 
 
 def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:

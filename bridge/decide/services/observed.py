@@ -85,7 +85,7 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
     baked = max(watch.since + _bake_left(service, candidates, runs, context), observed.settled_at)
-    if baked <= now < watch.since + _run_left(service, candidates, runs, context):
+    if baked <= now < _run_began(progress, watch) + _run_left(service, candidates, runs, context):
         return replace(observed, baked_at=inf, awaits=(Reason.BAKING, "no run on it has ended yet"))
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
         wake += (baked,)
@@ -112,6 +112,12 @@ def _with_result(
     if result.passed or baseline_expires:
         return observed
     return replace(observed, baked_at=None, refuted=f"its verification failed: {result.message}")
+
+
+def _run_began(progress: Progress, watch: Watch) -> float:
+    """Return when the present run began; the watch also counts the restart delay before it."""
+    starts = (task.seen for task in progress.starts.tasks if task.running)
+    return max(watch.since, min(starts, default=0.0))
 
 
 def _run_left(service: Service, candidates: Iterable[str], runs: Runs, context: Context) -> float:

@@ -3,8 +3,8 @@
 A *worker* exits with 0 by design, and Swarm restarts it; a *timer* is a worker with a long restart
 delay. Exit code 0 is weak evidence, since a server has it too when the engine stops it for being
 unhealthy. So a worker's runs are compared with the *usual run*: the shortest one on the former
-version. Rollout records store it, since Swarm keeps few tasks. A timer's runs are not compared: the
-extra one that a rollout starts may have little to do, and the next one is far off.
+version. Rollout records store it, since Swarm keeps few tasks. One short run of a timer is regular:
+the extra one that a rollout starts may have little to do, and the next one is far off.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class Runs:
     """The exits of a service's tasks, compared with its usual run.
 
     Attributes:
-        usual: The usual run in seconds; 0 if none was seen, or the runs are not compared.
+        usual: The usual run in seconds; 0 if none was seen, or the service is no worker.
         regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
             since.
         resting: Ids of those whose successor is about to run. They stand in for it. A successor
@@ -85,11 +85,12 @@ def runs_of(service: Service, context: Context) -> Runs:
     if not _is_worker(service, record, runs_by_slot):
         return NO_RUNS
 
-    usual = record.run if record and not _has_timer_delay(service) else 0.0
+    usual = record.run if record else 0.0
+    expected = 0.0 if _has_timer_delay(service) else usual
     regular: set[str] = set()
     resting: dict[str, float] = {}
     for slot, runs in zip(history.slots, runs_by_slot, strict=True):
-        regular.update(_regular_exits(slot, runs, usual))
+        regular.update(_regular_exits(slot, runs, expected))
         resting |= _resting(service, slot, regular, context.now)
 
     if _may_never_have_been_healthy(service, record, context.swarm):
@@ -149,8 +150,9 @@ def _has_timer_delay(service: Service) -> bool:
 def longest_run(service: Service, swarm: SwarmView) -> float:
     """Return the whole seconds of the longest run that is known of a worker; 0 if none is."""
     record = swarm.latest_record(service)
-    runs = (run for runs in swarm.history_of(service).runs_by_slot() for run in runs)
-    measured = max((max(1, round(run.seconds)) for run in runs), default=0)
+    runs = [run for runs in swarm.history_of(service).runs_by_slot() for run in runs]
+    certain = [run for run in runs if not run.doubt]
+    measured = max((max(1, round(run.seconds + run.doubt)) for run in certain or runs), default=0)
     return float(max(measured, record.longest_run if record else 0.0))
 
 

@@ -166,7 +166,9 @@ class TaskHistory:
         """Return the history that a service's tasks show."""
         by_place: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
         for task in tasks:
-            by_place[task.place].append(task)
+            # A replicated job counts its slots from 0, which is otherwise that of a global service.
+            place = (task.slot, "") if service.replicated_job else task.place
+            by_place[place].append(task)
         return cls(service, tuple(map(Slot.of, by_place.values())))
 
     @property

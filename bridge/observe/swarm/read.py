@@ -27,7 +27,7 @@ from bridge.model.stored.requests import (
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.file_fields import asks_of
-from bridge.model.swarm.fingerprint import fingerprint, frame_of, setup_of, surroundings_of
+from bridge.model.swarm.fingerprint import FRAME, fingerprint, frame_of, setup_of, surroundings_of
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView, Unread
@@ -434,7 +434,7 @@ def _service(raw: Json) -> Service | None:
         created=_seconds(raw.get("CreatedAt")),
         scaled=previous.get("Mode", mode) != mode,
         completions=_completions(spec, 0),
-        forced=_force_counter(spec) > 0,
+        forced=_may_be_forced(spec),
         forced_last=_was_just_forced(spec, previous),
         scheduled=labels.get(CRONJOB, "").lower() in _TRUE,
     )
@@ -449,6 +449,12 @@ def _desired_tasks(raw: Json) -> int:
 def _completions(spec: Json, default: int) -> int:
     job = (spec.get("Mode") or {}).get("ReplicatedJob") or {}
     return int(job.get("TotalCompletions", default))
+
+
+def _may_be_forced(spec: Json) -> bool:
+    template = spec["TaskTemplate"]
+    is_hidden = FRAME in template and "ForceUpdate" not in template  # by the guard of 0.2.0
+    return is_hidden or _force_counter(spec) > 0
 
 
 def _was_just_forced(spec: Json, previous: Json) -> bool:

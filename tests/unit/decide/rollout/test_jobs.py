@@ -170,7 +170,8 @@ def at_zero(service, **fields):
     (note,) = (n for n in actions_of(plan_of(*scene(service)), Annotate) if RECORD in n.put)
     closed = replace(RollRecord.read(note.put[RECORD]), done=timestamp(NOW), untried=True)
     references = service_of("migrate", "db_v2").references
-    scaled = replace(service, references=references, desired_tasks=0, completions=0, **fields)
+    scaled = replace(service, references=references, desired_tasks=0, completions=0)
+    scaled = replace(scaled, **fields)
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={RECORD: closed.write()})]
     plan = plan_of(desired_of("migrate"), world_of(document(2), secrets, [scaled], []))
     return plan.conditions[0].services[0]
@@ -187,8 +188,35 @@ def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
     assert (condition.state, command in condition.message) == (State.SYNCED, True)
 
 
-def test_a_forced_start_that_has_run_nothing_is_reported():
-    assert at_zero(MIGRATE, forced=True, forced_last=True).state == State.DEGRADED
+@pytest.mark.parametrize(
+    ("fields", "state"),
+    [
+        ({"forced_last": True, "scales_to_zero": True}, State.DEGRADED),
+        ({}, State.DEGRADED),
+        ({"scales_to_zero": True}, State.SYNCED),
+    ],
+    ids=["just now", "before the latest rotation", "its own key"],
+)
+def test_a_forced_start_that_has_run_nothing_is_reported(fields, state):
+    assert at_zero(MIGRATE, forced=True, **fields).state == state
+
+
+def test_a_job_that_no_scale_would_run_gets_other_advice():
+    assert "deploy its stack" in at_zero(REPLICATED_JOB, completions=1).message
+
+
+def test_a_job_that_still_runs_proves_no_version():
+    job = replace(MIGRATE, references=service_of("migrate", "db_v2").references)
+    world = world_of(document(2), [secret_of(2)], [job], [task_of(job, "db_v2")])
+    plan, _ = after(desired_of("migrate"), world, *range(0, 100, 10))
+    assert not plan.chains
+
+
+def test_a_replicated_job_recovers_on_another_node():
+    failed = task_of(REPLICATED_JOB, "db_v1", state="failed", slot=0, node="n1", seen=NOW - 9000)
+    worked = replace(failed, id="next", state="complete", node="n2", seen=NOW - 5)
+    world = world_of(document(1), [secret_of(1, labels=GOOD)], [REPLICATED_JOB], [failed, worked])
+    assert plan_of(desired_of("migrate"), world).conditions[0].state == State.SYNCED
 
 
 @pytest.mark.parametrize(("state", "expected"), [("failed", "Degraded"), ("complete", "Synced")])

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.services.workers import usual_run
+from bridge.decide.services.workers import longest_run, usual_run
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
@@ -213,3 +213,19 @@ def test_swarms_rollback_blames_a_version_only_for_a_failed_task(state, is_blame
     notes = actions_of(plan_of(DESIRED, rolling([task], 45.0, rolled_back)), Annotate)
     reasons = {note.reason for note in notes}
     assert reasons == {Reason.ROLL_FAILED if is_blamed else Reason.CANNOT_START}
+
+
+def test_two_short_runs_of_a_timer_fail_a_rollout():
+    assert condition(rolling(slot(1, 1), 3600.0, replace(API, restart_delay=10.0))).reason == (
+        Reason.ROLL_FAILED
+    )
+
+
+def test_the_wait_for_its_delay_is_no_part_of_a_run():
+    began_late = [replace(task, seen=NOW + 590) for task in slot(last="running")]
+    assert after_minutes(10, began_late, TIMER, longest_run=60) == Reason.BAKING
+
+
+def test_a_first_run_that_outlasts_the_delay_counts_in_full():
+    swarm = world(ran_once(70), None, replace(TIMER, restart_delay=60.0)).swarm
+    assert longest_run(swarm.services[0], swarm) == 70
