@@ -394,7 +394,10 @@ def test_removing_the_stack_passes_no_approval():
 def test_nothing_is_unused_while_a_deploy_may_bring_a_hand_made_value(adopted):
     stack = Stack("user", "password", hand_made=True)
     if adopted:
-        stack.swarm.deploy("unlisted", 1, "rollback", secrets=stack.references())
+        job = stack.swarm.deploy("job", 1, "rollback", secrets=stack.references())
+        stack.swarm.edit(
+            job, lambda spec: spec["TaskTemplate"].update(RestartPolicy={"Condition": "none"})
+        )
         stack.adopt(version=0)
     stack.cycles_come_to_rest()
     stack.rotate("p2")

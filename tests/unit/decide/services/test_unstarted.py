@@ -13,6 +13,7 @@ from bridge.model.configuration.desired import FileFields, Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
@@ -250,8 +251,9 @@ def test_blocked_service_returns_to_the_version_it_had_and_not_to_the_next_older
     tasks = [task_of(api, "db_v3", number=2, state="rejected", error=NO_IMAGE, seen=NOW - 1)]
     tasks += [] if runs is None else [task_of(service_of("api", *runs), *runs, number=1)]
     blocked = secret_of(3, labels=opened(*before) | mark())
+    by_hand = DockerSecret("id-by_hand", "by_hand", 0.0)
     world = world_of(
-        document(3), [secret_of(1, labels=PROVEN), secret_of(2), blocked], [api], tasks
+        document(3), [by_hand, secret_of(1, labels=PROVEN), secret_of(2), blocked], [api], tasks
     )
     (roll,) = actions_of(plan_of(DESIRED, world), RollService)
     assert [swap.to_name for swap in roll.swaps] == [to]
