@@ -43,6 +43,7 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/reuse/test_planner.py",
         "decide/test_adopted_alias.py",
         "decide/test_aliases.py",
+        "decide/test_clean_up.py",
         "decide/test_first_tasks.py",
         "decide/test_several_files.py",
         "decide/test_untried_files.py",

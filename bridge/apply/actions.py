@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, assert_never
+from typing import Any, assert_never, cast
 
 from bridge.apply.aliases import IssuedValues, Switcher
 from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
+from bridge.apply.copies import CopyingSwarm
 from bridge.apply.dating import date_content
 from bridge.apply.earlier import version_reader
 from bridge.apply.lease_manager import LeaseManager
@@ -44,6 +45,7 @@ from bridge.model.cycle.actions import (
     SwitchAlias,
     TendGeneration,
     WakeUpdater,
+    action_key,
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, renews
@@ -74,6 +76,12 @@ LONGEST = 10.0
 
 MIRRORING = 2.0
 """Seconds for which one plan mirrors versions. The others follow in the next cycle."""
+
+COPYING = 1.0
+"""Seconds for which one cycle updates the copies of labels. The others follow in the next."""
+
+COPY_AGAIN = 30.0
+"""Seconds after which a refused update of copies is tried again."""
 
 MOST_REMOVALS = 100
 """Most Docker secrets that are removed for one plan."""
@@ -107,7 +115,8 @@ class Applier:
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
-        self._swarm = swarm
+        self._copies = CopyingSwarm(swarm, instance)
+        self._swarm = swarm = cast("Swarm", self._copies)
         self._instance = instance
         self._read_swarm = look
         self._on_outcome = tell
@@ -115,9 +124,12 @@ class Applier:
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._written: set[int] = set()
         self._mirrors_until: float | None = None
+        self._copy_again: dict[str, float] = {}
         self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
         self.values = IssuedValues()
-        self._switcher = Switcher(vault, swarm, values=self.values, whole=whole)
+        self._switcher = Switcher(
+            vault, swarm, values=self.values, whole=whole, copies=self._copies
+        )
         self._lease_manager = LeaseManager(
             vault,
             swarm,
@@ -129,6 +141,25 @@ class Applier:
             values=self.values,
             rechecks=rechecks,
         )
+
+    def keep_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
+        """Update the copies of versions' labels, before the plan for this view is carried out.
+
+        They follow from the swarm alone and change nothing that services have, so no plan lists
+        them. Only a failure is reported.
+        """
+        now = self._clock()
+        self._copy_again = {key: at for key, at in self._copy_again.items() if at > now}
+        with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
+            for note in self._copies.follow(view):
+                if stopping() or self._clock() >= now + COPYING:
+                    return
+                if action_key(note) in self._copy_again:
+                    continue
+                outcome = self._attempt(note, partial(self._copies.update, note))
+                if outcome.result == Result.FAILED:
+                    self._copy_again[action_key(note)] = now + COPY_AGAIN
+                    self._on_outcome(outcome)
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
         """Carry out each chain until one of its actions fails; start nothing after a stop.

@@ -8,13 +8,15 @@ from contextlib import AbstractContextManager, suppress
 from typing import Any
 
 from bridge.apply.contents import Data, holds
+from bridge.apply.copies import CopyingSwarm
 from bridge.errors import ContentRefused, NameTaken, NotFound, SwarmRefused, VaultRefused
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import SwitchAlias
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, read_former_aliases
-from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, RETIRING, UNUSED, WOKEN
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, COPY, RETIRING, UNUSED, WOKEN
 from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -64,6 +66,7 @@ class Switcher:
 
     Args:
         whole: Opens a block that gets a grace period to finish after a stop.
+        copies: The source of the labels that a new alias keeps for its secret.
     """
 
     def __init__(
@@ -73,7 +76,9 @@ class Switcher:
         *,
         values: IssuedValues,
         whole: Callable[[], AbstractContextManager[None]],
+        copies: CopyingSwarm | None = None,
     ) -> None:
+        self._copies = copies or CopyingSwarm(swarm, "")
         self._vault = vault
         self._swarm = swarm
         self._values = values
@@ -111,7 +116,7 @@ class Switcher:
         """Return the version's value if the engine confirms that it holds exactly these bytes."""
         version = action.version
         if kept := self._values.get(version.docker_name):
-            if holds(self._swarm, version.files, kept):
+            if self._holds(version, kept):
                 return kept
             self._values.forget(version.docker_name)  # another bridge issued that generation
             return None
@@ -122,12 +127,19 @@ class Switcher:
             return None
         with suppress(ContentRefused):
             data = render_files(fields, action.content)
-            if holds(self._swarm, version.files, data):
+            if self._holds(version, data):
                 return data
         raise VaultRefused(
             Reason.ALIAS_OUTDATED,
             f"Vault and the configuration no longer give the bytes of {version.docker_name}",
         )
+
+    def _holds(self, version: SecretVersion, data: Data) -> bool:
+        """Return whether a version has these files, as far as its Docker secrets are left."""
+        if data.keys() != version.as_created.files.keys():
+            return False
+        available = version.available
+        return holds(self._swarm, available, {file: data[file] for file in available})
 
     def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> bool:
         """Replace a service's previous spec, since a rollback to a removed secret fails (I1).
@@ -162,12 +174,18 @@ class Switcher:
     def _replace(self, action: SwitchAlias, data: Data, driver: str) -> None:
         """Remove all aliases before creating any, so that no deploy gets files of two versions."""
         version = action.version
+        copies = self._copies.for_alias_of(version)
+        others = self._copies.labels_of_others(version.secret)
+        for alias in action.removes:
+            others[alias.name] = self._copies.save_labels_of_others(alias)
         for alias in action.removes:
             self._swarm.remove_secret(alias.id)
         for alias in action.relabels:
-            write_labels(self._swarm, alias.id, {ALIAS_OF: version.id})
+            own_copy = {label: copies[label] for label in copies.keys() & {COPY + version.id}}
+            write_labels(self._swarm, alias.id, {ALIAS_OF: version.id, **own_copy})
         for file, name in action.creates:
             labels = alias_labels(version.instance, version.secret, file, version.id)
+            labels |= copies | others.get(name, {})
             self._swarm.create_secret(name, data[file], labels, driver)
 
 

@@ -15,6 +15,10 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 
+STATE_IS_LOST = (
+    "the state config is gone, and with it what was paused: `vault-bridge resume` creates it again"
+)
+
 
 @dataclass(frozen=True)
 class Context:
@@ -46,6 +50,11 @@ class Context:
         """The versions that this bridge created, including those of unconfigured secrets."""
         instance = self.instance
         return tuple(version for version in self.swarm.mirrors if version.instance == instance)
+
+    @property
+    def has_lost_state(self) -> bool:
+        """Whether the state config is missing, although this is no new installation."""
+        return not self.swarm.has_state and bool(self.mirrors)
 
     @cached_property
     def rolled_at(self) -> Mapping[str, float]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.causes import with_causes, with_stack_files
-from bridge.decide.context import Context, backoffs_of
+from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import NOTHING, Decision
 from bridge.decide.plain_messages import with_plain_message, with_plain_messages
@@ -19,6 +19,7 @@ from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.overdue import Age, age_of, oldest_running, running_content_created
 from bridge.decide.versions.prune import needed_by
+from bridge.decide.versions.removals import removal_notices
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import needed_values
 from bridge.model.configuration.desired import AskedBy
@@ -53,7 +54,8 @@ def summarise(
     changes = changed_contents(versions.targets)
     ages = _ages(versions.targets, context)
     overdue = {name: age.notice for name, age in ages.items() if age.notice}
-    notices = changes | _repeated_losses(decision) | overdue | _refused_requests(decision)
+    notices = removal_notices(versions.targets) | changes
+    notices |= _repeated_losses(decision) | overdue | _refused_requests(decision)
     conditions, holds = _conditions(
         decision.holds, versions, services, credentials, context, notices=notices
     )
@@ -180,7 +182,7 @@ def _conditions(
     conditions = _with_alarms(conditions, holds)
     standing = with_standing(conditions, context.swarm, context.instance, services.rollouts)
     paused = _masked_pauses(conditions, holds, context)
-    return tuple(standing), (*holds, *refusal_holds, *paused, *_audit_holds(context))
+    return tuple(standing), (*holds, *refusal_holds, *paused, *_holds_on_all(context))
 
 
 def _with_alarms(conditions: Iterable[Condition], holds: Iterable[Hold]) -> list[Condition]:
@@ -213,12 +215,13 @@ def _masked_pauses(
             yield Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
 
 
-def _audit_holds(context: Context) -> tuple[Hold, ...]:
-    """Return a hold on all secrets while the leader cannot write its evidence."""
+def _holds_on_all(context: Context) -> Iterator[Hold]:
+    """Yield a hold on all secrets if the state config is lost, or evidence cannot be written."""
+    if context.has_lost_state:
+        yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_IS_LOST)
     audit = context.swarm.audit
-    if audit is None or not audit.holds:
-        return ()
-    return (Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble),)
+    if audit and audit.holds:
+        yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
 
 
 def condition_of(
@@ -241,10 +244,8 @@ def condition_of(
     state, reason, message = _failure_on_removed(target, world.swarm) or _worst_state(
         target, services
     )
-    pause = pause_of(world.swarm.pauses, name)
-    if pause and state == State.SYNCED:
-        # Nothing is held up yet, but operators must know that the next rollout would be.
-        state, reason, message = State.HELD, Reason.PAUSED, pause.text
+    if state == State.SYNCED:
+        state, reason, message = _next_hold(name, context) or (state, reason, message)
     audit = world.swarm.audit
     if audit and audit.holds and state in (State.SYNCED, State.ROLLING):
         state, reason, message = State.HELD, Reason.AUDIT_UNWRITABLE, audit.trouble
@@ -266,6 +267,15 @@ def condition_of(
         rotation=_rotation_name(target, context.instance),
         kind=target.secret.kind,
     )
+
+
+def _next_hold(name: str, context: Context) -> tuple[State, Reason, str] | None:
+    """Return the hold of the next rollout. Operators must know it before anything is held up."""
+    if pause := pause_of(context.swarm.pauses, name):
+        return State.HELD, Reason.PAUSED, pause.text
+    if context.has_lost_state:
+        return State.HELD, Reason.STATE_LOST, STATE_IS_LOST
+    return None
 
 
 def _failure_on_removed(target: Target, swarm: SwarmView) -> tuple[State, Reason, str] | None:

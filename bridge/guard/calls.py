@@ -17,9 +17,16 @@ from bridge.guard.engine import Engine
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, Outdated, Refused, Rule
 from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
-from bridge.guard.rules import Rules, new_baselines
+from bridge.guard.rules import (
+    Rules,
+    check_saved_labels,
+    inherited_labels,
+    new_baselines,
+    new_saved_labels,
+)
 from bridge.guard.shown import Json, bridge_labels, only
 from bridge.guard.writes import Verb, Write, changed_labels, changed_references
+from bridge.model.stored.alias import labels_of_others
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK, Reference
@@ -124,9 +131,11 @@ class _Call:
     def create_secret(self) -> Any:
         if field(self.body, dict, "Driver"):
             raise Refused(Rule.DRIVER, "a Docker secret may have no `Driver`")
-        name, labels = field(self.body, str, "Name"), labels_in(self.body)
+        name = field(self.body, str, "Name")
         driver = field(self.body, str, "Templating", "Name")
-        siblings = self._secrets_of(labels.get(SECRET, ""))
+        siblings = self._secrets_of(field(self.body, str, "Labels", SECRET))
+        others = inherited_labels(name, field(self.body, dict, "Labels"), siblings.values())
+        labels = labels_in(self.body, others=others) | others
         self.rules.check_creation(DockerSecret("", name, 0, labels, driver), siblings.values())
         spec: Json = {"Name": name, "Labels": labels, "Data": field(self.body, str, "Data")}
         if driver:
@@ -175,9 +184,15 @@ class _Call:
             self.record(Write(write=Verb.COMPARE, object=f"secret {present.name}"))
             self.engine.call("POST", f"/secrets/{present.id}/update", spec, version=0)
             return
-        labels = labels_in(self.body, present.labels.get(STACK))
         self._must_be_current(raw)
+        # Only these are shown, so a guess of any other label's value must fail alike.
+        others = labels_of_others(
+            shown.secret(raw, self.rules.instance)["Spec"].get("Labels") or {}
+        )
+        labels = labels_in(self.body, present.labels.get(STACK), others=others)
         self.rules.check_labels(present, labels)
+        if saved := new_saved_labels(present.labels, labels):
+            check_saved_labels(saved, self._secrets_of(labels[SECRET]).values())
         self._check_records(present, labels)
         wanted = _with_others(raw, labels)
         if STACK not in field(self.body, dict, "Labels"):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, TypeVar
 
 from bridge.guard.refusals import Refused, Rule
@@ -28,15 +29,20 @@ def field(body: object, kind: type[_T], *keys: str) -> _T:
     return value
 
 
-def labels_in(body: object, stack: str | None = None) -> dict[str, str]:
+def labels_in(
+    body: object, stack: str | None = None, *, others: Mapping[str, str] | None = None
+) -> dict[str, str]:
     """Return the bridges' labels for a Docker secret or config.
 
     Args:
         stack: The stack that the object belongs to. The body may repeat that label.
+        others: Labels of other tools that the body may repeat too.
     """
     labels = dict(field(body, dict, "Labels"))
-    if stack is not None and labels.get(STACK) == stack:
-        del labels[STACK]
+    repeated = {**(others or {}), STACK: stack}
+    for label, value in repeated.items():
+        if value is not None and labels.get(label) == value:
+            del labels[label]
     if not all(isinstance(value, str) for value in labels.values()):
         raise Refused(Rule.BODY, "labels must be texts")
     if not all(key.startswith(PREFIX) for key in labels):

@@ -16,6 +16,7 @@ from bridge.guard.refusals import Outdated, Refused, Rule
 from bridge.guard.requests import count_in, reference_in, references_in
 from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
 from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.stored.alias import labels_of_others, read_others, write_others
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.allowed import Allowance, forbidden_change, secret_of
@@ -27,6 +28,7 @@ from bridge.model.versions.labels import (
     ALIAS_OF,
     FILE,
     INSTANCE,
+    OTHERS,
     PARTS,
     ROLL,
     read_by_name,
@@ -83,6 +85,8 @@ class Rules:
             raise Refused(Rule.NAME, f"{new.name} is no version or alias of a configured secret")
         if ADOPTED in new.labels or any(label.startswith(ROLL) for label in new.labels):
             raise Refused(Rule.LABELS, f"{new.name} is new, so neither adopted nor rolled out")
+        if any(label.startswith(OTHERS) for label in new.labels):
+            raise Refused(Rule.LABELS, f"{new.name} is new, so it has saved no labels of others")
         # A template reads its service's environment. An alias is a copy, also of an older template.
         drivers = {"", *(secret.content.template_driver for secret in named)}
         drivers |= {
@@ -270,6 +274,32 @@ def new_baselines(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
         if record.before
         and (service_id not in before or before[service_id].before != record.before)
     }
+
+
+def new_saved_labels(present: Labels, wanted: Labels) -> dict[str, str]:
+    """Return the labels ``others.<alias>`` that a write sets or changes, by the alias's name."""
+    return {
+        label.removeprefix(OTHERS): text
+        for label, text in wanted.items()
+        if label.startswith(OTHERS) and present.get(label) != text
+    }
+
+
+def check_saved_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
+    """Allow saving only the labels that other tools have really put on an alias.
+
+    They may grant access, and the next alias of that name gets them.
+    """
+    actual = {each.name: write_others(each.labels) for each in siblings if ALIAS_OF in each.labels}
+    if any(actual.get(name) != text for name, text in saved.items()):
+        raise Outdated  # somebody may have changed or removed the alias since the bridge read it
+
+
+def inherited_labels(name: str, wanted: Labels, siblings: Iterable[DockerSecret]) -> dict[str, str]:
+    """Return a new alias's labels of other tools if they were saved from its predecessor."""
+    others = labels_of_others(wanted)
+    saved = (read_others(each.labels.get(OTHERS + name, "")) for each in siblings)
+    return others if ALIAS_OF in wanted and others in saved else {}
 
 
 def _check_job(spec: Json, *, to_zero: bool, moves: bool) -> None:

@@ -6,13 +6,16 @@ A listing maps each key to ``True`` for the whole value, to another listing, or 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
+from bridge.model.stored.alias import labels_of_others
+from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of
 from bridge.model.swarm.service import CRONJOB, STACK
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.versions.labels import ACCESSOR, INSTANCE, LEASE, PREFIX
+from bridge.model.versions.labels import ACCESSOR, ALIAS_OF, COPY, INSTANCE, LEASE, OTHERS, PREFIX
 
 Json = dict[str, Any]
 
@@ -102,9 +105,27 @@ def secret(raw: Json, instance: str) -> Json:
 
     Another instance's lease id and accessor would let a stolen bridge revoke that credential. Their
     digests still tell the bridge not to revoke a credential that both instances have.
+
+    The instance's own aliases have the labels of other tools too, which a switch must keep.
     """
     visible: Json = only(raw, _SECRET)
     labels = visible["Spec"].get("Labels") or {}
     if labels.get(INSTANCE) != instance:
-        labels |= {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}
+        _hide_from_other_instances(labels)
+    elif ALIAS_OF in labels:
+        labels |= labels_of_others(raw["Spec"]["Labels"])
     return visible
+
+
+def _hide_from_other_instances(labels: dict[str, str]) -> None:
+    labels |= _digests(labels)
+    for label in [label for label in labels if label.startswith((COPY, OTHERS))]:
+        text = labels.pop(label)
+        if label.startswith(COPY) and (copy := read_copy("", text)):
+            labels[label] = write_copy(
+                replace(copy, labels={**copy.labels, **_digests(copy.labels)})
+            )
+
+
+def _digests(labels: Mapping[str, str]) -> dict[str, str]:
+    return {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}

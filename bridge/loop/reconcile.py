@@ -288,6 +288,7 @@ class Reconciler:
         try:
             self._action_log.follow(world.swarm)
             due = replace(cycle, plan=plan).due
+            self._applier.keep_copies(world.swarm, self._must_not_act)
             outcomes = self._applier.apply(due, self._must_not_act)
             self._watch.forget_what_changed(outcomes)
         finally:

@@ -194,7 +194,10 @@ class Operator:
             )
         request = self._request(Do.ROLLBACK, why, to=to, secret=secret)
         target = chosen(versions, request)
-        if target and target.deletion:
+        if target is None:
+            message = f"version {to} of {name} was removed from the swarm"
+            raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
+        if target.deletion:
             if target.deletion == Deletion.DESTROYED and not named:
                 raise WishRefused(destroyed_message(target), hint=destroyed_hint(target))
             request = replace(request, deletion=target.deletion.value)

@@ -92,7 +92,7 @@ def current_names(desired: Desired, swarm: SwarmView) -> Names:
             (version for version in versions if _may_be_deployed(version, versions, swarm)), None
         )
         for file, name in secret.names.items():
-            if newest and file in newest.files:
+            if newest and file in newest.available:
                 current[name] = replace(newest, docker_name=_name_in_use(newest, file, swarm))
     names = (name for secret in desired.secrets for name in secret.names.values())
     return Names(current, tuple(name for name in names if name not in current))
@@ -111,7 +111,7 @@ def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
     services = swarm.services_by_secret.get(version.id, ())
     references = (ref for service in services for ref in service.references_to([version.id]))
     used = {ref.secret_name for ref in references if ref.file == file}
-    return used.pop() if len(used) == 1 else version.files[file].name
+    return used.pop() if len(used) == 1 else version.available[file].name
 
 
 def override(names: Names, compose_version: str = "") -> str:

@@ -172,7 +172,7 @@ def test_manual_changes_are_repaired_or_held(lab: Lab) -> None:
 def test_removed_leased_credential_is_reissued(
     lab: Lab, leased_database: Callable[..., LeasedDatabase]
 ) -> None:
-    """The Docker secret was the only record of its lease, so the old lease expires."""
+    """No service has it, so the state config has kept its lease and its number."""
     leased = leased_database(default_ttl="5s")
     leased.first()
     former = leased.labels()[1]["user"]
@@ -180,7 +180,7 @@ def test_removed_leased_credential_is_reissued(
     lab.swarm.call("DELETE", f"/secrets/{lab.name('db_v1')}")
     lab.sync()
     (new,) = leased.labels().values()
-    assert new["user"] != former
+    assert (new["version"], new["user"] != former) == ("2", True)
     eventually(lambda: former not in leased.users())
 
 

@@ -35,7 +35,7 @@ from bridge.decide.credentials.usable import (
 from bridge.decide.versions.approvals import successor_passes_windows
 from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.prune import needed_by
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import Target, is_to_be_replaced
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import MintGeneration
@@ -100,10 +100,17 @@ def _decide(target: Target, generations: Sequence[Generation], context: Context)
     if not generations:
         return Reason.NEW_GENERATION, "there is none yet"
     due = due_of(target, generations, context)
-    live = [g for g in generations if g.live and not failed(g.mirror)]
+    live = [g for g in generations if _may_be_used(g)]
     if pause:
         return _pause_hold(pause, generations[0].mirror, live, due, context)
+    newest = generations[0]
+    if newest in live and is_to_be_replaced(newest.mirror, target.secret, context.swarm):
+        return Reason.NEW_GENERATION, f"a file of {newest.mirror.docker_name} was removed"
     return _decide_successor(target, generations, live, due, context)
+
+
+def _may_be_used(generation: Generation) -> bool:
+    return generation.live and not (failed(generation.mirror) or generation.mirror.is_gone)
 
 
 def _decide_successor(

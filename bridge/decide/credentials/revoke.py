@@ -131,6 +131,9 @@ def _is_obsolete(
     # An operator wants it revoked at once, so it does not wait for a successor to become good.
     if version.leased and version.leased.at_once:
         return True
+    # Somebody removed its Docker secrets, so no service can get it. KV is mirrored again instead.
+    if version.is_gone and target.secret.leased:
+        return True
     # It is of a former role or source. It stays until the configured source has a good version that
     # is still valid; after a return to an earlier role, that one may have ended.
     if version not in target.mirrors:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
-from bridge.decide.context import Context
+from bridge.decide.context import STATE_IS_LOST, Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import job_hold
 from bridge.decide.rollout.records import latest_block, surroundings
@@ -71,13 +71,9 @@ def _impossible(_: _Case, binding: Binding) -> Hold | None:
 
 def _state_lost(case: _Case, binding: Binding) -> Hold | None:
     """Hold while the state config is missing, because it may have held a pause."""
-    is_new_installation = not case.context.mirrors
-    if case.context.swarm.has_state or is_new_installation:
+    if not case.context.has_lost_state or _overrides_pause(binding, None):
         return None
-    if _overrides_pause(binding, None):
-        return None
-    message = "the state config is gone, and with it what was paused: `vault-bridge resume`"
-    return binding.held(Reason.STATE_LOST, f"{message} creates it again")
+    return binding.held(Reason.STATE_LOST, STATE_IS_LOST)
 
 
 def _version_unreadable(_: _Case, binding: Binding) -> Hold | None:

@@ -17,10 +17,11 @@ from bridge.decide.rollout.rollback import (
 )
 from bridge.decide.services.files import Files, files_of, obstacle
 from bridge.decide.versions.content_change import how_it_comes
-from bridge.decide.versions.target import Target
+from bridge.decide.versions.target import Target, is_to_be_replaced
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import Allowance, forbidden_change
@@ -52,6 +53,7 @@ class Binding:
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that the engine will stop expanding the file as a template; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
+        unknown_alias: The name of an alias in the spec that holds no known version; else None.
     """
 
     service: Service
@@ -65,6 +67,7 @@ class Binding:
     alone: bool = False
     ends: str = ""
     on_alias: bool = False
+    unknown_alias: str | None = None
 
     @property
     def name(self) -> str:
@@ -74,6 +77,8 @@ class Binding:
     @property
     def urgent(self) -> str:
         """The reason why the service must leave its credential now; empty if it need not."""
+        if self.unknown_alias and self.target.secret.leased:
+            return f"nothing renews the credential in the alias {self.unknown_alias}"
         return self.target.urgent.get(self.current.id, "") if self.current else ""
 
     @property
@@ -151,6 +156,7 @@ def bindings_by_service(
         secret = target.secret
         own = {version.id: version for version in target.own}
         own_ids = own.keys() | strays.get((context.instance, secret.name), ())
+        own_ids.update(alias.id for alias in _unknown_aliases(target, context))
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         for service in _users(own_ids, listed, swarm):
@@ -214,7 +220,17 @@ def _with_alias(binding: Binding, context: Context) -> Binding:
         return binding
     own = context.swarm.aliases_of(context.instance, binding.name)
     ids = {alias.id for alias in own if (alias.file, alias.name) in configured}
-    return replace(binding, on_alias=not ids.isdisjoint(binding.service.docker_ids))
+    named = binding.service.docker_ids
+    unknown = (a.name for a in _unknown_aliases(binding.target, context) if a.id in named)
+    return replace(binding, on_alias=not ids.isdisjoint(named), unknown_alias=next(unknown, None))
+
+
+def _unknown_aliases(target: Target, context: Context) -> list[Alias]:
+    """Return the configured aliases that hold no known version. Their services get a version."""
+    swarm, secret = context.swarm, target.secret
+    aliases = swarm.aliases_of(context.instance, secret.name) if secret.aliases else ()
+    configured = (alias for alias in aliases if (alias.file, alias.name) in secret.aliases)
+    return [alias for alias in configured if swarm.is_hand_made_alias(alias.id)]
 
 
 def _bind(
@@ -243,9 +259,15 @@ def _bind(
         return withheld
     if hold := _obstacle_hold(binding, wanted, swarm):
         return replace(binding, hold=hold)
-    if ids == {wanted.id} and not _files_change_now(files, wanted, apply_fields):
+    if _has_only(wanted, ids, files, swarm) and not _files_change_now(files, wanted, apply_fields):
         return binding  # changed fields restart every task, so they wait for the next rollout
     return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
+
+
+def _has_only(version: SecretVersion, ids: set[str], files: Files, swarm: SwarmView) -> bool:
+    """Return whether a service with the versions ``ids`` has no other, nor an unknown alias."""
+    has_unknown = any(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references)
+    return ids == {version.id} and not has_unknown
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
@@ -261,6 +283,11 @@ def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
     if wanted != target.mirrors[0]:
         return binding  # a newer version is quarantined, and a hold would hide that
     reason = _WITHHELD[target.deletion_of(wanted)]
+    if wanted.is_gone and wanted.quarantined:
+        reason = Reason.FAILED_ELSEWHERE  # it is not mirrored again before a ``retry``
+    elif wanted.is_gone and (target.create or target.secret.leased):
+        hold = binding.held(Reason.LOOKING_AGAIN, f"{why}, and is replaced", waits=True)
+        return replace(binding, hold=hold)
     return replace(binding, hold=binding.held(reason, f"{why}: no further service gets it"))
 
 
@@ -275,8 +302,10 @@ def _bind_forward(
             if unconfigured
             else how_it_comes(secret)
         )
+        if binding.target.create and is_to_be_replaced(wanted, secret, swarm):
+            return replace(binding, hold=binding.held(Reason.LOOKING_AGAIN, missing, waits=True))
         return replace(binding, hold=binding.held(Reason.CONTENT_CHANGED, f"{missing}: {advice}"))
-    swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.files)
+    swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.available)
     warning = _templating_warning(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=warning)
 
@@ -297,7 +326,7 @@ def _files_change_now(files: Files, version: SecretVersion, apply_fields: bool) 
 def _missing_file_message(files: Files, version: SecretVersion) -> str:
     """Name a file that the service needs and the version lacks; empty if there is none."""
     for target, file in files.needs.items():
-        if file not in version.files:
+        if file not in version.available:
             needed = f"the file {file}" if file else f"one file for {target or version.secret}"
             return f"version {version.identity.version} does not have {needed}"
     return ""
@@ -342,7 +371,7 @@ def _bind_rollback(
 
     if version:
         swap = files.swap(
-            binding.name, version.id, version.docker_name, source.files if source else None
+            binding.name, version.id, version.docker_name, source.available if source else None
         )
     else:  # the baseline is no single version: a hand-made secret, for example, or no file
         names = dict.fromkeys(ref["SecretName"] for ref in restore or ())
@@ -357,7 +386,9 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
     own = {version.id for version in binding.target.own}
     for ref in binding.files.references:
         other = swarm.secret_by_id.get(ref.secret_id)
-        if other and other.id not in own and other.created > wanted.created:
+        if other is None or other.id in own or other.id in swarm.alias_by_id:
+            continue
+        if other.created > wanted.created:
             advice = after_stack_edit(f"`vault-bridge adopt {binding.name}` takes it over", other)
             return binding.held(
                 Reason.NOT_OWNED,

@@ -83,24 +83,25 @@ def _baseline(case: _Case) -> References | None:
 def _restorable(recorded: Iterable[Mapping[str, Any]], case: _Case) -> References | None:
     """Return recorded references as the engine accepts them now; None if it would not."""
     references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
-    if any(_is_removed_alias(reference, case) for reference in references):
-        return None
-    return references
-
-
-def _is_removed_alias(reference: Mapping[str, Any], case: _Case) -> bool:
-    """Return whether a reference names an adopted alias, of which its switch has left nothing."""
-    is_alias = any(name == reference["SecretName"] for _, name in case.target.secret.aliases)
-    return is_alias and reference["SecretID"] not in case.swarm.secret_by_id
+    if all(case.swarm.exists(reference["SecretID"]) for reference in references):
+        return references
+    return None
 
 
 def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
-    """Point a recorded reference at the version itself if its alias was switched since."""
-    version = swarm.mirror_by_id.get(reference.get(OF, ""))
-    if version is None or reference["SecretID"] in swarm.secret_by_id:
+    """Point a recorded reference to a removed Docker secret at another one with the same bytes.
+
+    That is the version after a switch of its alias, and the alias after a removal of the version.
+    """
+    secret_id = reference["SecretID"]
+    version = swarm.mirror_by_id.get(reference.get(OF, secret_id))
+    if version is None or swarm.exists(secret_id):
         return reference
-    file = version.files.get(version.former_aliases.get(reference["SecretID"], ""))
-    return {**reference, "SecretID": file.id, "SecretName": file.name} if file else reference
+    file_of = {stored.id: file for file, stored in version.files.items()}
+    file = version.available.get({**file_of, **version.former_aliases}.get(secret_id, ""))
+    if file is None:
+        return reference
+    return {**reference, "SecretID": file.id, "SecretName": file.name, OF: version.id}
 
 
 def _baseline_gone_from_vault(case: _Case) -> References | None:
@@ -283,7 +284,7 @@ def no_target_message(service: Service, target: Target, current: SecretVersion, 
 def _withheld_advice(target: Target, current: SecretVersion) -> str:
     """Name the former version that only an operator may roll back to; empty if there is none."""
     for version in target.mirrors:
-        sound = not (version.quarantined or version.id in target.ended)
+        sound = not (version.quarantined or version.id in target.ended or version.is_gone)
         if sound and version.order < current.order and (why := target.why_withheld(version)):
             command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
             return f"{why}: only if that value is still valid and safe, `{command}` returns to it"

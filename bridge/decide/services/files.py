@@ -87,6 +87,9 @@ class Files:
     ) -> Swap:
         """Return the swap that moves the references to a version with all needed ``files``."""
         ids = (secret_id for ref in self.references for secret_id in (ref.secret_id, ref.docker_id))
+        needed = {target: files[file] for target, file in self.needs.items()} if files else {}
+        # Without ``files`` the version is its own file, unless only an alias is left of it.
+        is_plain = not any(self.needs.values()) and all(f.id == to_id for f in needed.values())
         return Swap(
             secret=name,
             to_id=to_id,
@@ -96,9 +99,7 @@ class Files:
             edits=self.edits,
             adds=self.adds,
             changes=self.changes,
-            files={target: files[file] for target, file in self.needs.items() if file}
-            if files
-            else {},
+            files={} if is_plain else needed,
             drops=self.drops,
         )
 

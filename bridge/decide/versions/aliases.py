@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import same_content
+from bridge.decide.versions.withheld import Purpose, withheld
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
@@ -97,7 +98,7 @@ def _due_version(
     *,
     urgent: bool,
 ) -> SecretVersion | None:
-    usable = _usable_versions(target, urgent=urgent)
+    usable = _usable_versions(target, urgent=urgent, readable=_readable_again(target, context))
     proven = next((version for version in usable if version.good), None)
     # After `docker stack rm` the next deploy must not pass approvals and waves on an unproven one.
     is_redeployed = proven is not None and _lacks_a_service(target, context.swarm)
@@ -127,11 +128,24 @@ def _best_available(
     return next(iter(available or choices), None)
 
 
-def _usable_versions(target: Target, *, urgent: bool) -> list[SecretVersion]:
+def _readable_again(target: Target, context: Context) -> set[str]:
+    """Return the ids of the removed versions whose bytes an alias can get from Vault.
+
+    Vault's current version is left out, since it is mirrored again.
+    """
+    gone = (v for v in target.mirrors if v.is_gone and not v.leased)
+    former = (version for version in gone if version.identity != target.current)
+    return {version.id for version in former if not why_lacking(version, target, context)}
+
+
+def _usable_versions(
+    target: Target, *, urgent: bool, readable: Collection[str] = ()
+) -> list[SecretVersion]:
     """Return the versions that an alias may be switched to, newest first."""
     usable = []
     for version in target.mirrors:
-        if version.withdrawn or version.id in target.ended or target.why_withheld(version):
+        facts = replace(target.facts_of(version), is_read_again=version.id in readable)
+        if version.withdrawn or withheld(version, Purpose.ROLLOUT, facts):
             continue
         # A deploy would give it to the service that it is quarantined for.
         if version.quarantined and not (urgent and version.good):
@@ -165,14 +179,15 @@ def _has_bytes_of(alias: Alias, version: SecretVersion, target: Target) -> bool:
 def why_lacking(version: SecretVersion, target: Target, context: Context) -> str | None:
     """Return why a version's bytes are unavailable: Docker never gives a value back."""
     secret, name = target.secret, version.docker_name
-    if any(file not in version.files for file, _ in secret.aliases):
+    created = version.as_created  # an alias can have a file whose own Docker secret was removed
+    if any(file not in created.files for file, _ in secret.aliases):
         return f"{name} was made with other files than the configuration has now"
     if secret.source.is_issued_once:
         # A command does not see the leader's memory.
         if name in context.memory.values or context.vault.inferred:
             return None
         return f"Vault issued {name} only once, and this bridge does not have its value"
-    if version.shape not in ("", secret.content.shape):
+    if created.shape not in ("", secret.content.shape):
         return f"{name} was made in another format than the configuration has now"
     document = context.vault.at(secret.source)
     if secret.leased or isinstance(document, Unreadable) or context.vault.inferred:
@@ -224,12 +239,14 @@ def needs_generation(aliases: Aliases, target: Target, swarm: SwarmView) -> bool
     """Return whether only a new generation can give the aliases a value."""
     if aliases.due is None or aliases.lacking is None:
         return False
+    newest = target.mirrors[0] if target.mirrors else aliases.due
+    has_failed = newest != aliases.due and newest.quarantined and not newest.rolled_back
     if aliases.urgent:
-        return True
+        # If it took the newest for lack of a value, and that failed, the retry budget decides.
+        return not (has_failed and newest == aliases.held and not aliases.missing)
     if any(service.stays_held for service in services_naming(aliases.outdated, swarm)):
         return False  # a job holds the switch, and each restart would lose the value again (I5)
-    newest = target.mirrors[0] if target.mirrors else aliases.due
-    if newest != aliases.due and newest.quarantined and not newest.rolled_back:
+    if has_failed:
         return False  # a service has failed on it, so the retry budget decides on the next (I11)
     # A newer one that is on trial may yet bring its value along.
     return [aliases.due] == _usable_versions(target, urgent=False)[:1]

@@ -87,7 +87,7 @@ def former_of(
     # unless the pending request is about to release it.
     usable = [v for v in versions if not v.withdrawn or _is_released_by(pending, v)]
     # A failure of one service rules a version out, even after a retry, until it is good.
-    sound = [version for version in usable[1:] if not version.has_failed]
+    sound = [version for version in usable[1:] if not (version.has_failed or version.is_gone)]
     for version in sound:
         if not version.quarantined:
             return version
@@ -131,6 +131,7 @@ def chosen(versions: Sequence[SecretVersion], request: OperatorRequest) -> Secre
     Of a recreated version, this is the latest copy that is not quarantined.
     """
     copies = [version for version in versions if version.identity.version == request.to]
+    copies = [version for version in copies if not version.is_gone]
     if request.secret:
         copies = [version for version in copies if version.docker_name == request.secret]
     return min(copies, key=lambda version: version.quarantined, default=None)

@@ -162,7 +162,7 @@ def stray_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
 def _unneeded(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
     """Return the versions that nothing needs and that may be removed, in the given order (I1)."""
     needed = swarm.needed_ids
-    versions = (v for v in versions if not v.identity.by_hand)
+    versions = (v for v in versions if v.removed or not v.identity.by_hand)
     return [v for v in versions if v.id not in needed and not _has_live_lease(v)]
 
 

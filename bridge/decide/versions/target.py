@@ -10,7 +10,7 @@ withheld from services that do not have it (I15).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
@@ -299,6 +299,8 @@ def _with_current(
         return replace(target, hold=_hold(secret, Reason.VERSION_WENT_BACK, message))
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
+    if copies and is_to_be_replaced(copies[0], secret, swarm):
+        return _with_replacement(target, copies[0], instance, swarm, memory)
     if copies and not _is_to_be_remade(secret, copies, swarm):
         return target  # the usual case: the current version is mirrored
     if not copies and swarm.wish_to(Do.ADOPT, secret.name):
@@ -306,12 +308,70 @@ def _with_current(
         message = "hand-made Docker secrets are adopted first"
         return replace(target, hold=_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
 
-    creation = _creation(target, current, copies, instance, swarm, memory)
+    return _with_creation(target, current, copies, instance, swarm, memory)
+
+
+def _with_creation(
+    target: Target,
+    current: Identity,
+    copies: Sequence[SecretVersion],
+    instance: str,
+    swarm: SwarmView,
+    memory: Memory,
+) -> Target:
+    """Return the target that mirrors a new version, or recreates one for ``resync``."""
+    remade = copies[0].remade + 1 if copies else 0
+    creation = _creation(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
+        if copies:
+            creation = _as_resync(creation, remade, _former_copy(target, copies, swarm), swarm)
         return replace(target, create=creation)
     if copies:
         return replace(target, not_remade=creation)  # the existing copy stays the target
     return replace(target, hold=creation)
+
+
+def is_to_be_replaced(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
+    """Return whether somebody has removed all files of a version, or one that a service awaits."""
+    if version.quarantined:
+        return False  # its replacement would be tried again (I11)
+    if not (version.removed or version.file):
+        return False
+    if version.is_gone:
+        return True
+    removed = version.as_created.files.keys() - version.available.keys()
+    return bool(removed) and not removed.isdisjoint(_awaited_files(version, secret, swarm))
+
+
+def _awaited_files(
+    version: SecretVersion, secret: DesiredSecret, swarm: SwarmView
+) -> Iterator[str]:
+    """Yield the files of a version that services have of an older one, or are listed for."""
+    for other in swarm.mirrors_of(version.instance, version.secret):
+        if other.order < version.order:
+            for service in swarm.services_by_secret.get(other.id, ()):
+                yield from (ref.file for ref in service.references_to([other.id]))
+    if not version.removed:
+        return  # the bridge drops a further file from the version, and advises ``resync``
+    for mapping in secret.services:
+        if listed := swarm.service_by_name.get(mapping.service):
+            named = {entry.file for entry in mapping.files}
+            wanted = set(secret.content.by_file) if "" in named else named
+            yield from wanted - {ref.file for ref in listed.references_to([version.id])}
+
+
+def _with_replacement(
+    target: Target, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
+) -> Target:
+    """Return the target that mirrors Vault's current version again, after a removal."""
+    # If nothing is left of it, the new Docker secret takes its name and its place.
+    remade = version.remade if version.is_gone else version.remade + 1
+    creation = _creation(target, version.identity, remade, instance, swarm, memory)
+    if isinstance(creation, Hold):
+        return replace(target, hold=creation)
+    labels = {**creation.labels, REMADE: str(remade)} if remade else creation.labels
+    why = f"a Docker secret of version {version.identity.version} was removed"
+    return replace(target, create=replace(creation, labels=labels, why=why))
 
 
 def _came_after(
@@ -366,7 +426,7 @@ def _is_to_be_remade(
 def _creation(
     target: Target,
     current: Identity,
-    copies: Sequence[SecretVersion],
+    remade: int,
     instance: str,
     swarm: SwarmView,
     memory: Memory,
@@ -374,7 +434,7 @@ def _creation(
     """Return the action that mirrors a version, or the hold that says why it cannot be mirrored.
 
     Args:
-        copies: The Docker secrets that the version already has, newest first.
+        remade: The copy number, see ``SecretVersion.remade``.
     """
     secret = target.secret
     verdict = refusal(secret, current, swarm, memory)
@@ -382,15 +442,11 @@ def _creation(
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _hold(secret, verdict.reason, message)
 
-    remade = copies[0].remade + 1 if copies else 0
     holder: DockerSecret | None = None
     for docker_name in names_of(secret.stem, current, remade):
         holder = name_holder(secret, docker_name, instance, swarm)
         if holder is None:
-            action = _create_action(target, current, docker_name, instance)
-            if copies:
-                return _as_resync(action, remade, _former_copy(target, copies, swarm), swarm)
-            return action
+            return _create_action(target, current, docker_name, instance)
         if not _is_own(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret
@@ -445,7 +501,7 @@ def _former_copy(
     usable = target.usable
     former = usable if usable is not None and usable in copies else copies[0]
     docker_secret = swarm.secret_by_id.get(former.id)
-    if docker_secret is None:
+    if docker_secret is None or former.file not in former.available:
         return None
     if docker_secret.template_driver != target.secret.content.template_driver:
         return None  # the engine would make a different file from the same bytes

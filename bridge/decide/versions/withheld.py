@@ -30,6 +30,7 @@ class Cause(Enum):
     DELETED = "is deleted in Vault"
     DECLARED_UNUSED = "was declared unused, so its value may be revoked"
     ENDED = "has a credential that is retired or no longer valid"
+    REMOVED = "was removed from the swarm"
     FAILED_ELSEWHERE = "failed on another service"
     QUARANTINED = "is set aside"
 
@@ -45,6 +46,7 @@ class Facts:
         had_it: Whether that service has baked on it, or had it before its open rollout.
         is_newer: Whether it is newer than the version that the service has now.
         is_everywhere: Whether all services of the secret have it already.
+        is_read_again: Whether its bytes come from Vault, as those of an alias do.
     """
 
     deletion: Deletion | None = None
@@ -53,6 +55,7 @@ class Facts:
     had_it: bool = False
     is_newer: bool = False
     is_everywhere: bool = False
+    is_read_again: bool = False
 
 
 def _always(_version: SecretVersion, _facts: Facts) -> bool:
@@ -78,6 +81,8 @@ EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool
     # A deploy with it changes nothing, and one without it would change all services (I9).
     (Cause.DELETED, Purpose.RENDER): _is_everywhere,
     (Cause.DESTROYED, Purpose.RENDER): _is_everywhere,
+    # No deploy can name it any more, and its removal has not retired the value.
+    (Cause.REMOVED, Purpose.DEPLOY): _always,
     (Cause.FAILED_ELSEWHERE, Purpose.ROLLBACK): _is_known_to_work,
     # Admission holds these service by service, since a suspect gets one more try (I11).
     (Cause.FAILED_ELSEWHERE, Purpose.ROLLOUT): _always,
@@ -116,6 +121,8 @@ def _causes(version: SecretVersion, facts: Facts) -> Iterator[Cause]:
         yield Cause.DECLARED_UNUSED
     if facts.ended or (version.leased and version.leased.over):
         yield Cause.ENDED
+    if version.is_gone and not facts.is_read_again:
+        yield Cause.REMOVED
     if not version.quarantined:
         return
     if any(failed_id != facts.service_id for failed_id in version.failed_services):

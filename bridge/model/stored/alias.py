@@ -11,7 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
-from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, INSTANCE, LAYOUT
+from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, INSTANCE, LAYOUT, PREFIX
+
+_STACK_LABELS = "com.docker.stack."
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -68,5 +70,31 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
     """Parse the ``aliased`` label into files by alias id; empty if the label is damaged."""
     try:
         return {str(alias_id): str(file) for alias_id, file in json.loads(label).items()}
+    except (ValueError, AttributeError):
+        return {}
+
+
+def labels_of_others(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the labels of an alias that its successor gets too, such as Portainer's for access.
+
+    A stack's are left out, since ``docker stack rm`` would remove the alias.
+    """
+    return {
+        label: value
+        for label, value in labels.items()
+        if not label.startswith((PREFIX, _STACK_LABELS))
+    }
+
+
+def write_others(labels: Mapping[str, str]) -> str | None:
+    """Return the label ``others.<alias>``, given the alias's labels; None if it needs none."""
+    others = labels_of_others(labels)
+    return json.dumps(others, sort_keys=True, ensure_ascii=False) if others else None
+
+
+def read_others(label: str) -> dict[str, str]:
+    """Parse the output of ``write_others``; empty if the label is damaged."""
+    try:
+        return labels_of_others({key: str(value) for key, value in json.loads(label).items()})
     except (ValueError, AttributeError):
         return {}

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 from weakref import WeakValueDictionary
 
 from bridge.errors import NOT_UNDERSTOOD
@@ -30,6 +30,7 @@ class DockerSecret:
         labels: Excluded from the ``repr``, since they may contain a lease id: see ``Leased``.
         template_driver: The driver, such as ``golang``, with which the engine expands the value for
             each task; empty if tasks get the value verbatim.
+        removed: Whether the engine no longer has it, and this is a ``Copy`` of its labels.
     """
 
     id: str
@@ -37,6 +38,7 @@ class DockerSecret:
     created: float
     labels: Mapping[str, str] = field(default_factory=dict, repr=False)
     template_driver: str = ""
+    removed: ClassVar[bool] = False
 
 
 def shared(secret: DockerSecret) -> DockerSecret:

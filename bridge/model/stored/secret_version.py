@@ -97,6 +97,7 @@ class SecretVersion:
             their bytes equal the same file of this version (``rollout.on_unchanged``).
         dated: The content dates from its label, if it has one: see ``content_dates``.
         aliased: The raw label that lists its removed aliases: see ``former_aliases``.
+        in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
         order: The sort key: the identity's order, then the copy number.
         rotation: The name of the rotation to this version: see ``rotation_of``.
@@ -136,6 +137,7 @@ class SecretVersion:
     unchanged: frozenset[str] = frozenset()
     dated: ContentDates | None = None
     aliased: str = ""
+    in_aliases: Mapping[str, StoredFile] = field(default_factory=lambda: _EMPTY_MAP)
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
@@ -152,6 +154,29 @@ class SecretVersion:
     def files(self) -> dict[str, StoredFile]:
         """All Docker secrets of the version, by file."""
         return {self.file: StoredFile(self.id, self.docker_name), **self.parts}
+
+    @property
+    def removed(self) -> bool:
+        """Whether somebody removed its Docker secret, and a copy of the labels stands for it."""
+        return self.read_from is not None and self.read_from.removed
+
+    @property
+    def available(self) -> dict[str, StoredFile]:
+        """The existing Docker secrets that have the version's bytes, by file."""
+        files = self.files
+        if self.removed:
+            del files[self.file]
+        return {**files, **self.in_aliases}
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether no Docker secret has any of its bytes, so that no task can start on it."""
+        return self.removed and not self.available
+
+    @property
+    def as_created(self) -> SecretVersion:
+        """The version with the files and the shape that its labels give, even if some are gone."""
+        return (SecretVersion.read(self.read_from) if self.read_from else None) or self
 
     @property
     def content_dates(self) -> ContentDates:

@@ -9,7 +9,7 @@ from bridge.errors import NOT_UNDERSTOOD, SwarmRefused
 from bridge.model.stored.audit_head import AUDIT
 from bridge.model.stored.requests import PAUSE, RESUMED
 from bridge.model.stored.vault_requests import VAULT_REQUESTS
-from bridge.model.versions.labels import PREFIX, REFUSED, TROUBLE
+from bridge.model.versions.labels import COPY, PREFIX, REFUSED, TROUBLE
 
 MAX_REASON = 1000
 """The maximum length of an operator's reason, in characters."""
@@ -45,8 +45,8 @@ def within_limits(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str
         # A pause, a resume, the evidence head and the answer to a request in Vault, behind which a
         # pause may wait, are never refused: other labels make room.
         return _reduced(wanted, MAX_BYTES, _space_saving_edits(wanted))
-    if all(key.startswith(TROUBLE) for key in changed):
-        # Store as many refusals as fit. The bridge offers the rest again in each cycle.
+    if all(key.startswith((TROUBLE, COPY)) for key in changed):
+        # Store as many refusals and copies as fit. The bridge offers the rest again.
         return _reduced(wanted, MAX_FOR_DIAGNOSES, ((key, None) for key in reversed(changed)))
     limit = MAX_FOR_DIAGNOSES if changed[0].startswith(REFUSED) else MAX_FOR_REQUESTS
     if size > limit:
@@ -76,7 +76,7 @@ def _reduced(
 def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | None]]:
     """Yield edits that save space, least harmful first. No edit cancels a pause or a request."""
     own = sorted((key for key in labels if key.startswith(PREFIX)), key=lambda k: -len(labels[k]))
-    diagnoses = (TROUBLE, REFUSED)  # the bridge can derive these again
+    diagnoses = (TROUBLE, REFUSED, COPY)  # the bridge can derive these again
     yield from ((key, None) for key in own if key.startswith(diagnoses))
     for limit in (MAX_REASON, 40):
         yield from (

@@ -17,7 +17,7 @@ from bridge.model.stored.marks import OF
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
+from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
 
 _NOT_PLAIN = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
@@ -121,7 +121,8 @@ class _Owners:
     def _reference(self, ref: Reference, versions: Mapping[str, str]) -> Reference:
         secret, version_id = self._view.secret_by_id.get(ref.secret_id), versions[ref.secret_id]
         docker_id = "" if version_id == ref.secret_id else ref.secret_id
-        file = secret.labels.get(FILE, "") if secret else ""
+        labels = secret.labels if secret else {}
+        file = labels.get(FILE) or labels.get(ALIAS_FILE, "")
         file = self._file_of.get(ref.secret_id, file)
         return replace(ref, secret_id=version_id, docker_id=docker_id, file=file)
 

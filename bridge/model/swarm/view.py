@@ -14,7 +14,7 @@ from typing import TypeVar
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.docker_secret import DockerSecret, is_part
+from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_part
 from bridge.model.stored.marks import By, RollRecord
 from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.secret_version import SecretVersion, by_order
@@ -68,7 +68,8 @@ class SwarmView:
 
     Attributes:
         as_of: When its oldest part was requested, seconds since the epoch.
-        secrets: All Docker secrets, including those that no bridge manages.
+        secrets: All Docker secrets, including those that no bridge manages, and the copies that
+            stand for removed versions.
         services: All services that can refer to Docker secrets.
         tasks: All tasks that the engine still lists, including finished ones.
         has_state: Whether the state config exists and can be read.
@@ -79,6 +80,7 @@ class SwarmView:
         approvals: Approvals by secret name, from the state config.
         refusals: Refused writes by secret name, from the state config.
         fields: Requests to apply file fields at once, by secret name, from the state config.
+        copies: The copies of versions' labels in the state config: see ``copies_in_state``.
         unread: Listed objects that could not be parsed.
         audit: The head of the evidence chain, from the state config; None if there is none.
         vault_requests: The answers to the requests in Vault, from the state config.
@@ -107,6 +109,7 @@ class SwarmView:
     approvals: Mapping[str, Approval] = field(default_factory=dict)
     refusals: Mapping[str, Refusal] = field(default_factory=dict)
     fields: Mapping[str, FieldsWish] = field(default_factory=dict)
+    copies: Mapping[str, str] = field(default_factory=dict, repr=False)
     audit: AuditHead | None = None
     vault_requests: RequestLog = field(default_factory=RequestLog)
     unread: tuple[Unread, ...] = ()
@@ -137,11 +140,31 @@ class SwarmView:
         id.
         """
         versions = tuple(v for secret in self.secrets if (v := SecretVersion.read(secret)))
-        versions = tuple(v.with_parts_in(self.secret_by_id) if v.parts else v for v in versions)
+        versions = tuple(self._with_files(v) if v.parts or v.removed else v for v in versions)
         if any(unread.kind == "service" for unread in self.unread):
             return versions  # the set of existing services is unknown
         alive = self.service_by_id.keys() | self.unclear
         return tuple(version.without_gone(alive) for version in versions)
+
+    def _with_files(self, version: SecretVersion) -> SecretVersion:
+        """Return a version without its removed parts, unless an alias still has their bytes."""
+        files = version.files
+        in_aliases = {}
+        for alias in self.aliases_of(version.instance, version.secret):
+            file = files.get(alias.file)
+            if alias.version_id == version.id and file and not self.exists(file.id):
+                in_aliases[alias.file] = StoredFile(alias.id, alias.name)
+        if in_aliases:
+            version = replace(version, in_aliases=in_aliases)
+        left = [
+            file.id for name, file in files.items() if name in in_aliases or self.exists(file.id)
+        ]
+        return version.with_parts_in(left)
+
+    def exists(self, secret_id: str) -> bool:
+        """Return whether the engine has a Docker secret."""
+        secret = self.secret_by_id.get(secret_id)
+        return secret is not None and not secret.removed
 
     def with_secrets(
         self, by_id: Mapping[str, DockerSecret], versions: tuple[SecretVersion, ...] | None = None
@@ -227,8 +250,8 @@ class SwarmView:
 
     @cached_property
     def secret_by_lower_name(self) -> Mapping[str, DockerSecret]:
-        """Docker secrets by lower-case name, since names are case-insensitive."""
-        return {secret.name.lower(): secret for secret in self.secrets}
+        """Existing Docker secrets by lower-case name, since names are case-insensitive."""
+        return {secret.name.lower(): secret for secret in self.secrets if not secret.removed}
 
     @cached_property
     def strays(self) -> tuple[DockerSecret, ...]:
@@ -344,6 +367,15 @@ class SwarmView:
         return grouped(
             ((alias.instance, alias.secret), alias) for alias in self.alias_by_id.values()
         )
+
+    @cached_property
+    def alias_for_removed(self) -> Mapping[str, StoredFile]:
+        """The aliases that have the bytes of removed Docker secrets, by the ids of those."""
+        return {
+            version.files[file].id: alias
+            for version in self.mirrors
+            for file, alias in version.in_aliases.items()
+        }
 
     def is_hand_made_alias(self, secret_id: str) -> bool:
         """Return whether a Docker secret is an alias that holds no known version."""

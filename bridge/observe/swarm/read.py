@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from bridge.errors import NOT_UNDERSTOOD, NotFound, SwarmUnreachable
 from bridge.model.configuration.desired import Rollout
 from bridge.model.stored.audit_head import AUDIT, AuditHead
+from bridge.model.stored.copies import copies_in_state, latest_copies, removed_versions
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
 from bridge.model.stored.requests import (
     RESUMED,
@@ -118,7 +119,8 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
     secret_indexes, _ = _parse_each("secret", raw_secrets, _id_and_index)
     del raw_secrets
-    config = swarm.config(state_config_name(instance))
+    state = _state_fields(swarm.config(state_config_name(instance)))
+    secrets += removed_versions(secrets, dict(secret_indexes), state["copies"])
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
     services = _with_completed(_with_nodes_counted(services, tasks), tasks)
@@ -130,7 +132,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
         secrets=tuple(secrets),
         services=tuple(_with_torn(service, consistent) for service in services if service),
         tasks=tuple(tasks),
-        **_state_fields(config),
+        **state,
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
         nodes=surroundings_of(raw_nodes),
         node_names=dict(_parse_each("node", raw_nodes, _node_name)[0]),
@@ -163,8 +165,7 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
         if refreshed and refresh.secrets:
             refreshed = _refresh_secrets(swarm, refreshed, refresh.secrets, instance)
         if refreshed and refresh.config:
-            state = _state_fields(swarm.config(state_config_name(instance)))
-            refreshed = replace(refreshed, view=replace(refreshed.view, **state))
+            refreshed = _refresh_state(swarm, refreshed, instance)
     except NOT_UNDERSTOOD:
         return None
     if refreshed and _names_unknown_secret(refreshed, refresh.services):
@@ -234,8 +235,40 @@ def _refresh_secrets(
     for raw in raws:
         secret = _secret(raw, instance)
         secrets[secret.id] = secret
-    view = observation.view.with_secrets(secrets)
-    return replace(observation, view=view, indexes=indexes | after)
+    indexes |= after
+    reads = (observation.view.secret_by_id, secrets)
+    touched = (by_id[secret_id] for by_id in reads for secret_id in ids if secret_id in by_id)
+    names = {secret.labels.get(SECRET) for secret in touched}
+    view = _with_removed(observation.view, secrets, names, indexes)
+    return replace(observation, view=view, indexes=indexes)
+
+
+def _refresh_state(swarm: Swarm, observation: Seen, instance: str) -> Seen:
+    before = observation.view
+    view = replace(before, **_state_fields(swarm.config(state_config_name(instance))))
+    if view.copies != before.copies:
+        names = {secret.labels.get(SECRET) for secret in view.secrets}
+        names.update(copy.labels.get(SECRET) for copy in latest_copies([view.copies]).values())
+        view = _with_removed(view, dict(view.secret_by_id), names, observation.indexes)
+    return replace(observation, view=view)
+
+
+def _with_removed(
+    view: SwarmView,
+    secrets: dict[str, DockerSecret],
+    names: Collection[str | None],
+    existing_ids: Collection[str],
+) -> SwarmView:
+    """Return the view with other Docker secrets, and the removed versions of some found anew."""
+    siblings = []
+    for secret in [each for each in secrets.values() if each.labels.get(SECRET) in names]:
+        if secret.removed:
+            del secrets[secret.id]
+        else:
+            siblings.append(secret)
+    removed = removed_versions(siblings, existing_ids, view.copies)
+    secrets.update((copy.id, copy) for copy in removed if copy.labels.get(SECRET) in names)
+    return view.with_secrets(secrets)
 
 
 def _has_older_index(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
@@ -275,6 +308,7 @@ def _state_fields(config: Json | None) -> dict[str, Any]:
         "approvals": read_approvals(state),
         "refusals": read_by_name(state, TROUBLE, Refusal.read),
         "fields": read_fields(state),
+        "copies": copies_in_state(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
         "audit": AuditHead.read(state[AUDIT]) if AUDIT in state else None,
     }

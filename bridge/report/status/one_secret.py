@@ -109,7 +109,7 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
     for version in versions:
         table.add_row(
             f"v{version.identity.version}",
-            ", ".join(file.name for file in version.files.values()),
+            ", ".join(file.name for file in version.available.values()) or "(removed)",
             version.identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(version.created, now)} ago",
             standing(version) + (", unchanged" if version.content_dates.unchanged else ""),

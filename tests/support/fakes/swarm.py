@@ -9,6 +9,7 @@ import functools
 import marshal
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
@@ -78,6 +79,8 @@ class FakeSwarm:
         self.trouble: Callable[[str, bool], None] = lambda _what, _after: None
         self.asked: list[str] = []
         self.silent_since: float | None = None
+        self._cleaned_up: dict[str, bytes] = {}
+        self._config_names: dict[str, str] = {}
         self._reported: dict[tuple[str, str], bytes] = {}
         self._contents: bytes | None = None
         self.writes: list[str] = []
@@ -133,7 +136,8 @@ class FakeSwarm:
             for kind, objects in kinds.items()
             for key, raw in objects.items()
         }
-        names = {key: raw["Spec"]["Name"] for key, raw in store.configs.items()}
+        names = self._config_names  # the event of a removal has the name too
+        names.update((key, raw["Spec"]["Name"]) for key, raw in store.configs.items())
         events: list[Json] = []
         for object_key in sorted(now.keys() | self._reported.keys()):
             if now.get(object_key) != self._reported.get(object_key):
@@ -337,12 +341,25 @@ class FakeSwarm:
         self._put(service, spec)
 
     def value(self, secret_id: str) -> str:
-        """Return the content of a Docker secret."""
-        return self._store.data[secret_id].decode()
+        """Return the content of a Docker secret, even if a clean-up has removed it."""
+        return (self._store.data.get(secret_id) or self._cleaned_up[secret_id]).decode()
 
     def spoil(self, secret_id: str, content: str) -> None:
         """Replace a secret's content, to simulate a credential that has become invalid."""
         self._store.data[secret_id] = content.encode()
+
+    @_changes
+    def remove_unused_secrets(self) -> None:
+        """Do as ``docker secret rm $(docker secret ls -q)``: the engine refuses those in a spec."""
+        for secret_id in list(self._store.secrets):
+            with suppress(SwarmRefused):
+                self._remove(secret_id)
+                self._cleaned_up[secret_id] = self._store.data[secret_id]
+
+    @_changes
+    def remove_configs(self) -> None:
+        """Do as ``docker config rm $(docker config ls -q)``."""
+        self._store.configs.clear()
 
     @_changes
     def remove_service(self, service_id: str) -> None:

@@ -1,0 +1,117 @@
+"""Copies of a version's labels, which outlast the removal of its Docker secret.
+
+Docker protects only the secrets that a spec names, and calls all others unused. So those that a
+spec may name keep copies of the labels of their secret's versions. While no spec names any, the
+state config keeps them too. If a version's Docker secret is gone, each read of the swarm puts the
+latest copy in its place, under the same id. The rules then see the version as before, and its
+labels are written to the copies.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import ClassVar
+
+from bridge.errors import NOT_UNDERSTOOD
+from bridge.model.stored.docker_secret import SECRET, DockerSecret, shared
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
+
+
+@dataclass(frozen=True, slots=True)
+class Copy(DockerSecret):
+    """A version's Docker secret without its value, as another one keeps it in a label.
+
+    Attributes:
+        revision: A number that grows with each change.
+    """
+
+    revision: int = field(default=0, kw_only=True)
+    removed: ClassVar[bool] = True
+
+
+def write_copy(secret: Copy) -> str:
+    """Return the value of the label that holds a copy of a version's Docker secret."""
+    copy = {
+        "revision": secret.revision,
+        "name": secret.name,
+        "created": secret.created,
+        "driver": secret.template_driver,
+        "labels": dict(secret.labels),
+    }
+    return json.dumps(copy, sort_keys=True, ensure_ascii=False)
+
+
+def read_copy(version_id: str, text: str) -> Copy | None:
+    """Parse the output of ``write_copy``; return None if it is damaged."""
+    try:
+        copy = json.loads(text)
+        return Copy(
+            version_id,
+            str(copy["name"]),
+            float(copy["created"]),
+            {str(label): str(value) for label, value in copy["labels"].items()},
+            str(copy["driver"]),
+            revision=int(copy["revision"]),
+        )
+    except NOT_UNDERSTOOD:
+        return None
+
+
+def latest_copies(
+    keepers: Iterable[Mapping[str, str]], ignored_ids: Collection[str] = ()
+) -> dict[str, Copy]:
+    """Return the latest copy of each version by its id, given the labels of their keepers."""
+    latest: dict[str, Copy] = {}
+    for labels in keepers:
+        for label, text in labels.items():
+            if not label.startswith(COPY):
+                continue
+            version_id = label.removeprefix(COPY)
+            copy = None if version_id in ignored_ids else read_copy(version_id, text)
+            if copy is None or not _belongs_to(copy, labels):
+                continue
+            if version_id not in latest or latest[version_id].revision < copy.revision:
+                latest[version_id] = copy
+    return latest
+
+
+def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
+    """Return whether a copy is of its keeper's secret. One instance cannot speak for another."""
+    own = (label for label in (INSTANCE, SECRET) if label in keeper)  # a config has no secret
+    is_same = INSTANCE in keeper and all(copy.labels.get(label) == keeper[label] for label in own)
+    return is_same and ALIAS_OF not in copy.labels
+
+
+def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return the state config's labels with copies and, if there are any, that of its instance."""
+    copies = {label: text for label, text in labels.items() if label.startswith(COPY)}
+    return copies | {INSTANCE: labels.get(INSTANCE, "")} if copies else {}
+
+
+def removed_versions(
+    secrets: Collection[DockerSecret], existing_ids: Collection[str], in_state: Mapping[str, str]
+) -> list[DockerSecret]:
+    """Return the copies that stand for versions whose Docker secret is gone.
+
+    Args:
+        secrets: All existing Docker secrets of the secrets in question.
+        existing_ids: Ids of all Docker secrets, including those that could not be parsed.
+        in_state: The result of ``copies_in_state``.
+    """
+    copies = latest_copies((in_state, *(secret.labels for secret in secrets)), existing_ids)
+    if not copies:
+        return []
+    existing = {_key(version) for version in map(SecretVersion.read, secrets) if version}
+    removed = []
+    for copy in map(shared, copies.values()):
+        version = SecretVersion.read(copy)
+        if version and _key(version) not in existing:  # or else it was mirrored again
+            removed.append(copy)
+    return removed
+
+
+def _key(version: SecretVersion) -> tuple[object, ...]:
+    return version.instance, version.secret, version.identity, version.remade

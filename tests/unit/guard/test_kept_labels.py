@@ -1,0 +1,72 @@
+"""The guard lets a bridge keep the labels that others put on an alias, and invent none."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from bridge.guard import shown
+from bridge.guard.refusals import Outdated, Refused
+from bridge.guard.requests import labels_in
+from bridge.guard.rules import Rules, check_saved_labels, inherited_labels, new_saved_labels
+from bridge.model.stored.alias import alias_labels, write_others
+from bridge.model.stored.copies import Copy, removed_versions, write_copy
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.versions.labels import ACCESSOR, COPY, INSTANCE, LEASE, OTHERS
+from tests.support.builders import desired_of, generation_secret, leased_world, secret_of
+
+TEAMS = {"io.portainer.accesscontrol.teams": "shop"}
+EVERYBODY = {"io.portainer.accesscontrol.public": "true"}
+OWN = alias_labels("default", "db", "", "id-db_v1")
+ALIAS = DockerSecret("id-db", "db", 0.0, OWN | TEAMS)
+KEEPER = secret_of(1, labels={OTHERS + "db": write_others(TEAMS)})
+
+
+def _shown(labels, instance):
+    return shown.secret({"Spec": {"Name": "db", "Labels": labels}}, instance)["Spec"]["Labels"]
+
+
+def test_labels_of_others_are_shown_only_on_the_instances_own_aliases():
+    assert _shown(ALIAS.labels, "default") == ALIAS.labels
+    for labels, instance in (
+        (ALIAS.labels, "other"),
+        (KEEPER.labels, "other"),
+        ({**secret_of(1).labels, **TEAMS}, "default"),
+    ):
+        assert "shop" not in json.dumps(_shown(labels, instance))
+
+
+def test_a_lease_in_another_instances_copy_is_hidden_and_still_recognised():
+    ours = generation_secret(1)
+    copy = Copy("id-theirs", "theirs", 1.0, {**ours.labels, INSTANCE: "other"})
+    labels = _shown({**OWN, INSTANCE: "other", COPY + copy.id: write_copy(copy)}, "default")
+    assert ours.labels[LEASE] not in json.dumps(labels)
+    assert f'"{ours.labels[ACCESSOR]}\\"' not in json.dumps(labels)
+    theirs = removed_versions([replace(ALIAS, labels=labels)], (), {})
+    assert leased_world([ours, *theirs]).swarm.is_shared(ours.id)
+
+
+def test_only_what_the_alias_has_can_be_saved():
+    check_saved_labels(new_saved_labels({}, KEEPER.labels), [ALIAS])
+    assert not new_saved_labels(KEEPER.labels, KEEPER.labels)
+    for saved, siblings in (
+        ({"db": write_others(EVERYBODY)}, [ALIAS]),
+        ({"another": write_others(TEAMS)}, [ALIAS]),
+        ({"db": write_others(TEAMS)}, [replace(ALIAS, labels=TEAMS)]),
+    ):
+        with pytest.raises(Outdated):
+            check_saved_labels(saved, siblings)
+    with pytest.raises(Refused):
+        Rules(desired_of("api"), 10).check_creation(KEEPER, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "labels"),
+    [("db", OWN | EVERYBODY), ("db", OWN | TEAMS | EVERYBODY), ("key", OWN | TEAMS), ("db", TEAMS)],
+)
+def test_only_an_alias_of_the_same_name_inherits_exactly_what_was_saved(name, labels):
+    assert inherited_labels("db", ALIAS.labels, [KEEPER]) == TEAMS
+    with pytest.raises(Refused):
+        labels_in({"Labels": labels}, others=inherited_labels(name, labels, [KEEPER]))
