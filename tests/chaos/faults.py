@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
+
+from docker.errors import APIError
 
 from tests.chaos import layout
 from tests.chaos.client import fingerprint
@@ -62,6 +64,8 @@ class Saboteur:
             Kind.SEAL: self._seal,
             Kind.REVOKE: self._lose_credentials,
             Kind.DROP_USER: self._lose_credentials,
+            Kind.REMOVE_SECRETS: self._remove_secrets,
+            Kind.REMOVE_CONFIGS: self._remove_configs,
         }[fault.kind](fault)
 
     def _rotate(self, fault: Fault) -> Phases:
@@ -129,6 +133,24 @@ class Saboteur:
 
     def _lose_credentials(self, fault: Fault) -> Phases:
         yield ", ".join(self._lose(fault.kind, secret) for secret in fault.targets)
+
+    def _remove_secrets(self, _: Fault) -> Phases:
+        yield self._remove_unused("secrets")
+
+    def _remove_configs(self, _: Fault) -> Phases:
+        """Rollouts are held until the operator follows the advice of ``status``."""
+        with self._outage():
+            yield self._remove_unused("configs")
+            self._scene.command("resume")
+
+    def _remove_unused(self, kind: str) -> str:
+        """Remove all Docker secrets or configs that the engine lets go; return their names."""
+        lab, removed = self._scene.lab, []
+        for raw in lab.swarm.call("GET", f"/{kind}"):
+            with suppress(APIError):  # a spec names it, or the bridge has removed it
+                lab.swarm.call("DELETE", f"/{kind}/{raw['ID']}")
+                removed.append(raw["Spec"]["Name"].replace(lab.prefix, ""))
+        return ", ".join(sorted(removed))
 
     @contextmanager
     def _outage(self) -> Iterator[None]:

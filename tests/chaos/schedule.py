@@ -28,6 +28,8 @@ class Kind(StrEnum):
     SEAL = "seal Vault"
     REVOKE = "revoke"
     DROP_USER = "drop user"
+    REMOVE_SECRETS = "remove unused secrets"
+    REMOVE_CONFIGS = "remove unused configs"
 
 
 QUORUM = (Kind.CUT_OFF, Kind.POWER_OFF)
@@ -38,6 +40,9 @@ _MANAGERS = ("m1", "m2", "m3")
 _ELECTION = 20
 _LONG = 120
 """Runs from this length on also have the faults from which it takes long to recover."""
+
+_CLEAN_UP = 60
+"""Seconds of a run for each clean-up of the secrets. Every fourth takes the configs too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +93,7 @@ class _Dealer:
             now = round(now + usual_gap * self._random.choice((0.1, 0.3, 1, 1, 2.5)), 1)
         self._faults.append(self._mass_loss())
         self._faults += self._redeploys()
+        self._faults += self._clean_ups()
         return sorted(self._faults, key=lambda fault: fault.at)
 
     def _mass_loss(self) -> Fault:
@@ -101,8 +107,28 @@ class _Dealer:
         """Deploy the unchanged stack periodically, whenever the swarm has a quorum."""
         period = min(layout.REDEPLOY, self._seconds / 2)
         times = (round(period * (turn + 0.5), 1) for turn in range(int(self._seconds / period)))
-        possible = (at for at in times if not self._is_under_way(QUORUM, at, _ELECTION))
+        possible = (at for at in times if self._has_quorum(at))
         return [Fault(at, Kind.REDEPLOY) for at in possible]
+
+    def _clean_ups(self) -> list[Fault]:
+        """Remove all that Docker calls unused, at any moment at which the swarm has a quorum."""
+        faults = []
+        for turn in range(int(self._seconds / _CLEAN_UP)):
+            lasts = self._random.randint(2, 8)
+            starts = range(turn * _CLEAN_UP, (turn + 1) * _CLEAN_UP - lasts)
+            possible = [
+                at for at in starts if self._has_quorum(at) and self._has_quorum(at + lasts)
+            ]
+            if not possible:
+                continue
+            at = self._random.choice(possible)
+            if len(faults) % 5 == 0:
+                faults.append(Fault(at, Kind.REMOVE_CONFIGS, lasts=lasts))
+            faults.append(Fault(at, Kind.REMOVE_SECRETS))
+        return faults
+
+    def _has_quorum(self, now: float) -> bool:
+        return not self._is_under_way(QUORUM, now, _ELECTION)
 
     def _new_deck(self) -> list[Kind]:
         deck = [Kind.ROTATE, Kind.BAD_VALUE, Kind.DEPLOY, Kind.KILL_LEADER, Kind.SEAL, *LOSSES]
