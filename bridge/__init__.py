@@ -15,5 +15,5 @@ LEAST_ENGINE_API = "1.41"
 SUPPORTED = f"""\
 Docker Engine API  {LEAST_ENGINE_API} or newer; tested with 1.41, 1.45 and 1.51
 OpenBao            2.x; tested with 2.7
-HashiCorp Vault    1.20 or newer; tested with 2.0"""
+HashiCorp Vault    1.19 or newer; tested with 1.19 and 2.0"""
 """The supported servers and their versions."""
