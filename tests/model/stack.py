@@ -9,6 +9,7 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import ALIAS_OF, GOOD, PREFIX, WOKEN
 from tests.model.promises import Promises, ids
 from tests.model.runs import step
@@ -57,6 +58,8 @@ class Stack(Promises):
             aliases = [raw for raw in self._secrets.values() if ALIAS_OF in _labels(raw)]
             self._aliases = {raw["Spec"]["Name"]: raw for raw in aliases}
             self.alias_of |= {raw["ID"]: _labels(raw)[ALIAS_OF] for raw in aliases}
+            if any(self.alias_of[raw["ID"]] not in self._secrets for raw in aliases):
+                self._secrets |= _removed_versions(self.look())
         return self._aliases
 
     def versions_in_aliases(self, secret: str) -> set[str]:
@@ -280,6 +283,12 @@ def _with_aliases(secret: DesiredSecret) -> DesiredSecret:
     files = sorted(file for file, _ in secret.content.files)
     aliases = tuple((file, f"{secret.name}_{file}") for file in files)
     return replace(secret, aliases=aliases or (("", secret.name),))
+
+
+def _removed_versions(view: SwarmView) -> dict[str, Json]:
+    """Return the versions that a clean-up has removed, as the engine would list them."""
+    removed = (secret for secret in view.secrets if secret.removed)
+    return {s.id: {"ID": s.id, "Spec": {"Name": s.name, "Labels": s.labels}} for s in removed}
 
 
 def _would_run_again(spec: Json) -> bool:

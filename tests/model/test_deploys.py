@@ -237,8 +237,8 @@ def on_the_alias(model_class=Deploys, *, bake=2.0, **more):
     return model
 
 
-def leased_on_the_alias(kind):
-    model = LeasedDeploys()
+def leased_on_the_alias(kind, model_class=LeasedDeploys):
+    model = model_class()
     settings = {"in_flight": 1, "everybody": False, "lags": False, "every": None, "verified": False}
     model.begin(("rollback",) * 2, (2, 2), default=60.0, longest=1e5, kind=kind, **settings)
     model.seconds_pass(30, rest=3)

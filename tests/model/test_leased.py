@@ -90,6 +90,8 @@ class LeasedModel(LeasedMachine):
         failed = any(mark.by in (By.FAILURE, By.SERVICE) for mark in version.asides.values())
         if version.leased.at_once:
             return  # it need not wait for a successor
+        if version.is_gone:
+            return  # no service could return to it
         if version.good and not failed and not self.pair_may_take(version, newer):
             # Retiring is final, so what counts is the state when the bridge marked it.
             assert self._had_successor.get(version.id) or self.has_successor(version), version
@@ -371,7 +373,7 @@ class LeasedModel(LeasedMachine):
         While the database is away Vault cannot remove the user, who may log in for some seconds.
         """
         longest = PROVISIONAL + 1 + VALID_AFTER * self.leases.database_away
-        labels = [raw["Spec"]["Labels"] for raw in self.swarm.secrets()]
+        labels = [secret.labels for secret in self.look().secrets]
         named = {secret_labels.get(key) for secret_labels in labels for key in (LEASE, ACCESSOR)}
         lives: list[tuple[str, float]] = [
             (lease.id, lease.started)

@@ -1,0 +1,119 @@
+"""The models with aliases, in which an operator removes all that Docker calls unused."""
+
+from __future__ import annotations
+
+import pytest
+
+from bridge.model.reasons import Reason, State
+from bridge.model.versions.labels import ALIAS_OF, PREFIX
+from tests.model.leased import NAMES
+from tests.model.runs import EITHER, in_batches, run, run_batch, step
+from tests.model.stack import Stack
+from tests.model.test_deploys import Deploys, LeasedDeploys, leased_on_the_alias, on_the_alias
+from tests.support.fakes import POISON
+
+
+class CleanUps(Stack):
+    """Both clean-ups as steps."""
+
+    @step(stopped=EITHER)
+    def secrets_are_cleaned_up(self, stopped):
+        """Docker protects only the secrets that a spec names."""
+        self.aliases()
+        self.swarm.remove_unused_secrets()
+        if stopped:
+            self.restart()
+
+    @step(stopped=EITHER)
+    def deployed_and_cleaned_up(self, stopped):
+        self.deployed()
+        self.time_passes(2)
+        self.secrets_are_cleaned_up(stopped)
+
+    @step(seconds=[1, 5])
+    def configs_are_cleaned_up(self, seconds):
+        """Nothing is ``Synced`` until the operator follows the advice."""
+        self.swarm.remove_configs()
+        self.time_passes(seconds)
+        if self.former.swarm.mirrors and not self.former.swarm.has_state:
+            assert Reason.STATE_LOST in {hold.reason for hold in self.plan.holds}
+            assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
+        self.operator.resume("", "")
+
+    def a_cycle_has_ended(self):
+        super().a_cycle_has_ended()
+        view = self.look()
+        for name, raw in self.aliases().items():
+            assert raw["Spec"]["Labels"][ALIAS_OF] in view.mirror_by_id, f"{name} is of no version"
+
+
+class TidyDeploys(CleanUps, Deploys):
+    """KV secrets."""
+
+    def secrets_are_cleaned_up(self, stopped):
+        self.ledger.update()
+        super().secrets_are_cleaned_up(stopped)
+
+    @step(path=["db", "key"], kind=["good", POISON], cycles=range(12), stopped=EITHER)
+    def cleaned_up_during_a_rotation(self, path, kind, cycles, stopped):
+        self.rotate(path, kind)
+        self.time_passes(cycles)
+        self.secrets_are_cleaned_up(stopped)
+
+
+class TidyLeasedDeploys(CleanUps, LeasedDeploys):
+    """Leased secrets.
+
+    Attributes:
+        numbers: The id of each generation that was ever seen, by its secret and number.
+    """
+
+    def __init__(self):
+        super().__init__()
+        self.numbers = {}
+
+    @step(name=NAMES, kind=["", "", POISON], cycles=range(12), stopped=EITHER)
+    def cleaned_up_during_a_rotation(self, name, kind, cycles, stopped):
+        self.rotate(name, kind, "")
+        self.time_passes(cycles)
+        self.secrets_are_cleaned_up(stopped)
+
+    def a_service_is_moved(self, service_id, before, after):
+        """No number reaches services twice."""
+        super().a_service_is_moved(service_id, before, after)
+        for secret in self.look().secrets:
+            name = secret.labels[f"{PREFIX}secret"]
+            if secret.id in after and name in NAMES and self.is_issued_by_us(name):
+                key = name, secret.labels[f"{PREFIX}version"]
+                assert self.numbers.setdefault(key, secret.id) == secret.id, key
+
+
+MODELS = [TidyDeploys, TidyLeasedDeploys]
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("model", MODELS)
+def test_a_few_random_examples(model, seed):
+    run(model, seed, steps=25)
+
+
+@in_batches
+@pytest.mark.parametrize("model", MODELS)
+def test_many_random_examples(model, batch):
+    run_batch(model, batch, examples=100, steps=40)
+
+
+def test_kv_secrets_on_the_alias_outlast_both_clean_ups():
+    model = on_the_alias(TidyDeploys)
+    model.secrets_are_cleaned_up(stopped=True)
+    model.configs_are_cleaned_up(1)
+    model.teardown()
+
+
+@pytest.mark.parametrize("kind", ["dynamic", "static", "pipeline"])
+def test_credentials_on_the_alias_outlast_both_clean_ups(kind):
+    model = leased_on_the_alias(kind, TidyLeasedDeploys)
+    model.secrets_are_cleaned_up(stopped=True)
+    model.configs_are_cleaned_up(1)
+    model.a_long_time_passes(130)
+    model.teardown()
