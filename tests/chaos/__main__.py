@@ -16,6 +16,7 @@ from tests.chaos.record import Record
 from tests.chaos.scene import Scene
 from tests.chaos.schedule import Fault, Kind, draw
 from tests.chaos.watcher import STATUS, VAULT, Watcher
+from tests.support.isolation import forget_host_settings
 from tests.support.lab import ROOT
 from tests.support.processes import PATIENCE
 from tests.support.requirements import missing
@@ -116,6 +117,7 @@ class Run:
 
 
 def main() -> int:
+    forget_host_settings()
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--duration", type=int, default=900, help="seconds of faults")

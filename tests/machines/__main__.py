@@ -14,6 +14,7 @@ from tests.machines.record import Period, Record
 from tests.machines.scenarios import CONTROL, ROTATIONS, SCENARIOS, Aborted, Scenarios
 from tests.machines.scene import Scene
 from tests.machines.watcher import Watcher
+from tests.support.isolation import forget_host_settings
 from tests.support.lab import ROOT
 from tests.support.requirements import missing
 
@@ -76,6 +77,7 @@ def keep_failures(record: Record) -> None:
 
 
 def main() -> int:
+    forget_host_settings()
     parser = argparse.ArgumentParser(prog="python -m tests.machines", description=__doc__)
     choices = ", ".join(SCENARIOS)
     parser.add_argument("scenario", nargs="*", help=f"any of {choices}; by default all")

@@ -17,6 +17,7 @@ import psycopg
 from image.collect import Tree, collect, surround
 from tests.support.lab import ROOT
 from tests.support.processes import alone_in
+from tests.support.requirements import static_busybox
 
 CACHE = ROOT / "build/machines/cache"
 
@@ -139,7 +140,7 @@ def _initrd(root: Path, release: str, folder: Path) -> bytes:
     """Return an archive that mounts the disk: Debian's kernel needs modules for that."""
     for name in ("dev", "disk"):
         (folder / name).mkdir(parents=True)
-    shutil.copy(_BUSYBOX, folder)
+    shutil.copy(static_busybox(), folder)
     options = ("--dirname", root, "--set-version", release, "--show-depends", "--all")
     listing = _run("modprobe", *options, *_BOOT_MODULES).decode()
     script = ["#!/busybox sh"]
