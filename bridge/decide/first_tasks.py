@@ -30,7 +30,7 @@ def first_task_marks(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Quarantine the candidates on which a service fails that no rollout gave them to."""
-    has_server = any(r.service.desired_tasks and not r.service.exits for r in rollouts)
+    has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
     for rollout in rollouts:
         service, version = rollout.service, rollout.bindings[target.secret.name].current
         if version is None or not _awaits_verdict(rollout, version):

@@ -141,3 +141,10 @@ def test_a_timer_is_judged_by_the_end_of_a_whole_run(value, every):
     assert succeeds_within(model, 90) == (value == "good"), model.plan.holds
     assert bool(quarantines(model)) == (value == FLAWED)
     assert FLAWED not in {file.value.text for file in model.ledger.aliases()}
+
+
+def test_a_server_that_has_exited_with_0_lets_no_alias_take_an_unproven_version():
+    model = with_a("migration", KindDeploys)
+    model.rotate("db", "good")
+    assert succeeds_within(model, 60)
+    model.a_server_exits_with_0(seconds=15)  # the model checks each switch

@@ -43,7 +43,7 @@ def partly_proved_version(
     awaits_a_run = False
     for rollout in rollouts:
         service = rollout.service
-        if service.exits or not service.desired_tasks:
+        if service.is_job or not service.desired_tasks:
             continue
         if lacks_only_a_whole_run(service, newest, context):
             awaits_a_run = True

@@ -163,7 +163,7 @@ def _nobody_can_try(target: Target, swarm: SwarmView) -> bool:
     listed = (swarm.service_by_name.get(mapping.service) for mapping in target.secret.services)
     users = (s for version in target.own for s in swarm.services_by_secret.get(version.id, ()))
     services = filter(None, (*listed, *users))
-    return not any(service.desired_tasks and not service.exits for service in services)
+    return not any(service.desired_tasks and not service.is_job for service in services)
 
 
 def _has_bytes_of(alias: Alias, version: SecretVersion, target: Target) -> bool:
