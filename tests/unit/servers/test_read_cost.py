@@ -5,8 +5,10 @@ Bytecode instructions are counted, so that neither the machine nor its load matt
 
 from __future__ import annotations
 
+import os
 from contextlib import closing
 from pathlib import Path
+from unittest import mock
 
 import hvac
 
@@ -20,7 +22,11 @@ from tests.unit.test_growth import instructions
 MOST = 0.5
 """Limit for the cost of a read, relative to hvac's; letting hvac build each request gives 0.61."""
 
+ENVIRONMENT = {f"VARIABLE_{number}": "x" for number in range(45)}
+"""hvac searches the environment for proxies at each request, unless ``no_proxy`` names the host."""
 
+
+@mock.patch.dict(os.environ, ENVIRONMENT, clear=True)
 def test_a_read_costs_less_than_one_of_hvac(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("t")
     with closing(VaultStub(1)) as stub:
