@@ -279,6 +279,19 @@ def changed_at(service: Service, versions: Iterable[SecretVersion]) -> float | N
     return max(map(moment, times), default=None)
 
 
+def closed_at(rollout: ServiceRollout) -> float | None:
+    """Return the end of the second in which the service's present versions last finished a bake.
+
+    Kept for programs that call it.
+    """
+    times = []
+    for version in rollout.versions:
+        record = version.records.get(rollout.service.id)
+        if record and not record.untried:
+            times.append(moment(record.done) + 1)  # labels keep whole seconds
+    return max(times, default=None)
+
+
 def records_over(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from bridge.decide.forecast import foresee
+from bridge.decide.rollout.records import closed_at
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
@@ -247,3 +249,11 @@ def test_a_job_gets_a_candidate_after_the_servers(replicas):
     desired = desired_of("migrate", "api", rollout=replace(SCALES, max_in_flight=2))
     rolled = {roll.service_name for roll in actions_of(plan_of(desired, world), RollService)}
     assert rolled == ({"api"} if replicas else {"api", "migrate"})
+
+
+@pytest.mark.parametrize(("untried", "expected"), [(False, NOW - 499), (True, None)])
+def test_closed_at_is_the_end_of_the_second_of_a_bake(untried, expected):
+    done = timestamp(NOW - 500)
+    record = RollRecord(before=(), index=1, at=done, done=done, untried=untried)
+    version = scene(labels={RECORD: record.write()})[1].swarm.mirror_by_id["id-db_v1"]
+    assert closed_at(SimpleNamespace(service=MIGRATE, versions=[version])) == expected
