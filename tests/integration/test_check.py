@@ -139,7 +139,7 @@ def test_risky_update_settings_are_reported(lab: Lab) -> None:
     lab.service("stuck", replicas=2, Healthcheck=health, update={"FailureAction": "pause"})
     bare = {"TaskTemplate": {"ContainerSpec": {"Image": IMAGE, "Command": SLEEPER}}}
     lab.swarm.call("POST", "/services/create", {"Name": lab.name("bare"), **bare})
-    job = {"Mode": {"ReplicatedJob": {"TotalCompletions": 0}}, **bare}
+    job = {"Mode": {"ReplicatedJob": {"TotalCompletions": 1}}, **bare}
     lab.swarm.call("POST", "/services/create", {"Name": lab.name("job"), **job})
     lab.swarm.create_secret(lab.name("db_v1"), b"by hand")
     lab.service(
