@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
 
@@ -172,14 +173,13 @@ def test_a_job_a_service_without_restarts_and_a_missing_one_are_named_with_their
     lab.start()
     lab.rotate("key", "key")
     output = wait(lab, *UNUSED, code=3)
-    assert re.findall(r"`docker ([^`]+)`", output) == [
-        f"service rm {lab.name('job')}",
-        f"service scale {lab.name('once')}=0",
-    ]
+    commands = re.findall(r"`docker ([^`]+=0)`", output)
+    assert commands == [f"service scale {lab.name(name)}=0" for name in ("job", "once")]
     assert f"deploy {lab.name('gone')}" in output
 
-    lab.swarm.remove_service(lab.name("job"))
-    scale(lab, "once", 0)
+    for command in commands:
+        environ = lab.environ(DOCKER_HOST=lab.swarm.host)
+        subprocess.run(["docker", *command.split(), "--detach"], env=environ, check=True)
     lab.service("gone", replicas=1, command=["sh", "-c", SLEEP])
     wait(lab, *UNUSED)
 

@@ -63,7 +63,11 @@ def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
         step = f"let {service.name} finish; if it is no job, give it `kind: server`"
         return Obstacle(text, step, holds=True)
     if service.has_count or not service.is_job:
-        return Obstacle(text, f"as for {service.name}, {advice_for_held(service)}", holds=True)
+        step = f"as for {service.name}, {advice_for_held(service)}"
+        if service.is_job and not (service.forced or service.always_restarts or service.serves):
+            scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
+            step += f"; or, for this rotation and once it has finished, `{scale}`"
+        return Obstacle(text, step, holds=True)
     remove = encode.shell("docker", "service", "rm", service.name)
     step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
     step += f" {secret} if it is listed"
