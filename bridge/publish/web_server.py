@@ -58,11 +58,12 @@ class _ConnectionSlots:
 
     def __init__(self) -> None:
         self._open: dict[_Connection, asyncio.BaseTransport] = {}
+        self._limit = PLACES
 
     def take(self, connection: _Connection, transport: asyncio.BaseTransport) -> None:
         """Register a new connection, and evict the oldest one if all slots are taken."""
         self._open[connection] = transport
-        while len(self._open) > PLACES:
+        while len(self._open) > self._limit:
             self.abort(next(iter(self._open)))
 
     def abort(self, connection: _Connection) -> None:
@@ -76,6 +77,8 @@ class _ConnectionSlots:
         self._open.pop(connection, None)
 
     def abort_all(self) -> None:
+        """Close all connections, also those that were accepted and have yet to be registered."""
+        self._limit = 0
         for connection in tuple(self._open):
             self.abort(connection)
 
