@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -175,6 +176,9 @@ def test_a_command_waits_out_a_quota_that_never_yields_only_once(
 
 def test_a_document_with_too_many_entries_is_accepted_as_one_string(lab: Lab) -> None:
     """OpenBao and Vault have different limits and words for it, and Vault answers 500."""
+    version = lab.vault.call("GET", "sys/health")["version"]
+    if [int(number) for number in re.findall(r"\d+", version)[:3]] < [1, 20, 3]:
+        pytest.skip("Vault limits the entries of a document only from 1.20.3 on")
     settings = VaultSettings(address=lab.vault.address, auth=TokenFile(""))
     with closing(Vault.with_token(settings, lab.vault.token)) as vault:
         store = Documents(vault.session, lab.mount)
