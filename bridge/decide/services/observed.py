@@ -85,7 +85,8 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
     baked = max(watch.since + _bake_left(service, candidates, runs, context), observed.settled_at)
-    if baked <= now < _run_began(progress, watch) + _run_left(service, candidates, runs, context):
+    run_left = _run_left(service, candidates, runs, context)
+    if run_left and baked <= now < _run_began(progress, watch) + run_left:
         return replace(observed, baked_at=inf, awaits=(Reason.BAKING, "no run on it has ended yet"))
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
         wake += (baked,)
