@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
@@ -55,7 +57,9 @@ def assert_returns_to(host: StandInHost, before: State) -> None:
     """What a killed command leaves is removed a moment later."""
     with suppress(TimeoutError):
         eventually(lambda: host.state() == before, 60)
-    assert host.state() == before
+    after = asdict(host.state())
+    changes = {part: sorted(lines ^ after[part]) for part, lines in asdict(before).items()}
+    assert not any(changes.values()), json.dumps(changes, indent=1)
 
 
 def test_the_hosts_own_engine_notices_nothing(docker_host: StandInHost) -> None:
