@@ -48,6 +48,8 @@ def test_demo_and_test_pass_and_leave_the_host_as_it_was(docker_host: StandInHos
     postgres = postgres_packages(host) | {"postgresql"}
     host.take_away(postgres | (_FOR_OTHER_TARGETS & host.packages()))
     clone(host)
+    # A hook of the host's own apt starts PackageKit, and with it polkit, whoever calls apt.
+    host.run("systemctl mask --now packagekit.service")
     packages, before = host.packages(), host.state()
     environ = {**SHELL_OF_AN_OPERATOR, **_OFFLINE, "CI": "true"}
 
