@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import cache
 
 from bridge.decide.context import Context
 from bridge.decide.versions.cautions import retry_moves_a_service
@@ -109,10 +110,16 @@ def _with_cause(
         lost=lost,
         deadline=expiry if is_endangered and not lost else None,
         pause=next((name for name in ("", condition.name) if name in swarm.pauses), None),
-        futile=frozenset(_futile_commands(target, swarm)),
+        futile=_shared_set(*_futile_commands(target, swarm)),
     )
     cause = _cause(condition, obstacle, alarm)
     return replace(condition, cause=cause) if cause not in (None, condition.reason) else condition
+
+
+@cache
+def _shared_set(*commands: Do) -> frozenset[Do]:
+    """Return one object for equal sets: there are few of them, and each secret keeps one."""
+    return frozenset(commands)
 
 
 def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> Reason | None:
