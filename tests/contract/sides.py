@@ -401,8 +401,7 @@ class RealSwarm(SwarmSide):
 
     def _set_availability(self, availability: str) -> None:
         (node,) = self.client.nodes()
-        spec, version = node["Spec"] | {"Availability": availability}, node["Version"]["Index"]
-        self._engine.call("POST", f"/nodes/{node['ID']}/update", spec, version=version)
+        self._engine.update_node(node["ID"], Availability=availability)
 
     def no_room(self, service: str) -> None:
         """Pause the only node, which affects all services."""

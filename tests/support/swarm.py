@@ -212,15 +212,15 @@ class Engine:
         raw: Json = self.call("GET", f"/services/{name}")
         return raw
 
-    def update_service(self, name: str, change: Any) -> None:
-        """Write a service's spec after ``change(spec)``; retry after a concurrent write."""
+    def _update(self, path: str, change: Any, **query: str) -> None:
+        """Write an object's spec after ``change(spec)``; retry after a concurrent write."""
 
         def written() -> bool:
-            raw = self.service(name)
+            raw = self.call("GET", path)
             change(raw["Spec"])
             version = raw["Version"]["Index"]
             try:
-                self.call("POST", f"/services/{raw['ID']}/update", raw["Spec"], version=version)
+                self.call("POST", f"{path}/update", raw["Spec"], version=version, **query)
             except docker.errors.APIError as error:
                 if "out of sequence" in str(error):
                     return False
@@ -228,28 +228,19 @@ class Engine:
             return True
 
         eventually(written)
+
+    def update_service(self, name: str, change: Any) -> None:
+        """Write a service's spec after ``change(spec)``."""
+        self._update(f"/services/{self.service(name)['ID']}", change)
 
     def roll_back(self, name: str) -> None:
-        """Do as ``docker service rollback``; retry after a concurrent write."""
+        """Do as ``docker service rollback``."""
+        self._update(f"/services/{self.service(name)['ID']}", lambda _: None, rollback="previous")
 
-        def written() -> bool:
-            raw = self.service(name)
-            api_path, version = f"/services/{raw['ID']}/update", raw["Version"]["Index"]
-            try:
-                self.call("POST", api_path, raw["Spec"], version=version, rollback="previous")
-            except docker.errors.APIError as error:
-                if "out of sequence" in str(error):
-                    return False
-                raise
-            return True
-
-        eventually(written)
-
-    def update_node(self, name: str, **spec: str) -> None:
+    def update_node(self, name: str, **fields: str) -> None:
         """Write fields of a node's spec."""
-        raw = self.call("GET", f"/nodes/{name}")
-        changed = {**raw["Spec"], **spec}
-        self.call("POST", f"/nodes/{raw['ID']}/update", changed, version=raw["Version"]["Index"])
+        node_id = self.call("GET", f"/nodes/{name}")["ID"]
+        self._update(f"/nodes/{node_id}", lambda spec: spec.update(fields))
 
     def references(self, name: str) -> dict[str, str]:
         """Return the names of the Docker secrets in a service's spec, by target."""
