@@ -45,7 +45,7 @@ def test_bridge_is_ready_only_while_rotations_succeed(lab: Lab) -> None:
     reasons = scrapes.wait_for("/readyz", 503, "RollFailed")
     assert "a task exited with code 3" in reasons
     page = scrapes.wait_for("/", 200, f"vault-bridge retry {lab.name('pw')}")
-    assert "The secret is not on its current credential." in page
+    assert "The secret needs attention." in page
     assert "a task exited with code 3" in page
     assert f"rotation <code>{lab.name('pw')}@2-" in page
     lab.rotate("pw")
@@ -55,7 +55,7 @@ def test_bridge_is_ready_only_while_rotations_succeed(lab: Lab) -> None:
     assert f'vault_bridge_secret_running_version{{secret="{lab.name("pw")}"}} 3.0' in measured
     assert scrapes.json("/status.json")["secrets"][0]["running_version"] == 3
     assert 'vault_bridge_rolls_total{outcome="failed"} 1.0' in measured
-    page = scrapes.wait_for("/", 200, "The secret is on its current credential.")
+    page = scrapes.wait_for("/", 200, "The secret is current.")
     drawn = re.findall(r'<text class="v(?: aside)?" [^>]*>v(\d)</text>', page)
     assert drawn == ["3", "2", "1"]
     assert scrapes.get("/?q=nothing")[1].count("<details") == 0

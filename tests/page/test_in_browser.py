@@ -29,7 +29,8 @@ def test_page_is_accessible_and_fits_a_phone(server: PageServer, tab: OpenTab) -
     # axe-core blocks the page for so long that a refresh times out. Hidden tabs have none.
     page.add_init_script("Object.defineProperty(document, 'visibilityState', {value: 'hidden'})")
     refused = ("bridge.yaml:7 poll: unknown key; known here: interval",)
-    for bridge_state in (page_scenes.failed().known(refused=refused), page_scenes.standing_by()):
+    leading = page_scenes.with_overdue().known(refused=refused)
+    for bridge_state in (leading, page_scenes.standing_by()):
         server.known = bridge_state
         page.goto(server.address)
         page.evaluate(OPEN_ALL)
@@ -49,6 +50,8 @@ def test_a_failed_version_reads_as_failed_with_its_whole_cause(server, tab):
     row = page.locator("#s-report_db_password")
     assert "v5 failed, rolled back" in row.inner_text()
     assert "→" not in row.inner_text()
+    expect(row.locator(".users")).to_be_visible()
+    assert "report_worker" in row.locator(".users").inner_text()
     assert "a task exited with code 1" in row.inner_text()
     assert row.locator(".note").evaluate("note => note.scrollHeight <= note.clientHeight")
 
@@ -106,8 +109,8 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
 
     server.known = page_scenes.failed().known()
     page.evaluate(REFRESH)
-    expect(page.get_by_role("heading", level=1)).to_contain_text("13 of 17 secrets")
-    assert page.title().startswith("(3) 13 of 17")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("12 of 17 secrets")
+    assert page.title().startswith("(3) 12 of 17")
     expect(page.locator("#in-needs li[id]")).to_have_count(3)
     for name in ("shop_db_password", "shop_db", "edge_ca_bundle"):
         expect(page.locator(f"#row-{name} details")).to_have_attribute("open", "")
@@ -189,5 +192,5 @@ def test_markup_in_a_server_message_is_shown_as_text(server: PageServer, tab: Op
     page.goto(server.address)
     page.evaluate(OPEN_ALL)
     expect(page.locator("#row-report_db_password .why")).to_contain_text("<img src=//x.test/y")
-    assert page.title().startswith("(3) 13 of 17")
+    assert page.title().startswith("(3) 12 of 17")
     assert page.locator("img").count() == 0

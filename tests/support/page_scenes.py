@@ -402,6 +402,16 @@ def failed() -> Scene:
     return scene
 
 
+def with_overdue() -> Scene:
+    """Return ``failed``, in which one of the synced secrets is older than its ``max_age``."""
+    scene = failed()
+    scene.secrets = [
+        replace(secret, max_age=90 * DAY) if secret.name == "edge_ca_bundle" else secret
+        for secret in scene.secrets
+    ]
+    return scene
+
+
 def sealed() -> Scene:
     """Return ``fine`` with a sealed Vault."""
     scene = fine()

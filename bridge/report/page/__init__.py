@@ -14,7 +14,7 @@ from bridge import __version__
 from bridge.report.http.answers import Known
 from bridge.report.page.rows import Scene, details_of, row_of
 from bridge.report.page.summary import banners, causes, facts, headline
-from bridge.report.page.view import Cause, PageView, Query, Row, Section, Standing
+from bridge.report.page.view import Cause, PageView, Query, Row, Section, Standing, Tone
 
 ALL_DETAILS = 40
 """Maximum number of rows for which all details are included; beyond it, only requested ones are."""
@@ -30,13 +30,14 @@ _MIN_ROWS_FOR_CAUSES = 4
 
 
 def page_of(bridge_state: Known, query: Query) -> PageView:
-    """Return the whole page, with the secrets in the order of the configuration."""
+    """Return the whole page: the worst secrets first, and equals in the configuration's order."""
     report = bridge_state.seen
     scene = Scene.of(bridge_state)
     conditions = (
         {c.name: c for c in report.plan.conditions} if scene and report and report.plan else {}
     )
     rows = [row_of(condition, scene) for condition in conditions.values()] if scene else []
+    rows.sort(key=lambda row: row.look.rank)
     shown = [row for row in matching(rows, query) if query.standing in (None, row.standing)]
     all_details = len(shown) <= ALL_DETAILS
     if scene:
@@ -54,7 +55,7 @@ def page_of(bridge_state: Known, query: Query) -> PageView:
         tone=summary.tone,
         headline=summary.text,
         detail=summary.detail,
-        banners=tuple(banners(bridge_state)),
+        banners=tuple(sorted(banners(bridge_state), key=lambda banner: banner.tone != Tone.BAD)),
         facts=tuple(facts(bridge_state)),
         sections=tuple(_section(standing, rows, shown) for standing in Standing),
         total=len(rows),

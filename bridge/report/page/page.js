@@ -23,8 +23,13 @@
       any = any || shown;
     }
     find("none").hidden = any;
-    for (const chip of find("chips").querySelectorAll("a"))
-      chip.dataset.state === state ? chip.setAttribute("aria-current", "true") : chip.removeAttribute("aria-current");
+    markChip(find("chips"));
+  }
+  function markChip(parent) {
+    for (const chip of parent.querySelectorAll("[data-state]")) {
+      if (chip.dataset.state === state) chip.setAttribute("aria-current", "true");
+      else chip.removeAttribute("aria-current");
+    }
   }
   function remember() {
     const asked = new URLSearchParams();
@@ -68,10 +73,7 @@
     for (const id of ["facts", "answer", "banners", "chips"]) {
       const [old, next] = [find(id), find(id, fresh)];
       if (!old || !next) continue;
-      for (const chip of next.querySelectorAll("[data-state]")) {
-        chip.removeAttribute("aria-current");
-        if (chip.dataset.state === state) chip.setAttribute("aria-current", "true");
-      }
+      markChip(next);
       if (old.isEqualNode(next)) continue;
       const active = old.contains(document.activeElement) ? document.activeElement.dataset.state : undefined;
       old.replaceWith(document.adoptNode(next));
@@ -105,9 +107,12 @@
     clearTimeout(timer);
     try {
       const asked = new URLSearchParams();
-      if (form && form.hasAttribute("data-lazy"))
-        for (const open of [...list.querySelectorAll("details[open]")].slice(0, 50)) asked.append("open", open.parentElement.id.slice(4));
-      const answer = await fetch(location.pathname + (asked.size ? "?" + asked : ""), {cache: "no-store", signal: AbortSignal.timeout(10000)});
+      if (form && form.hasAttribute("data-lazy")) {
+        const opened = [...list.querySelectorAll("details[open]")].slice(0, 50);
+        for (const details of opened) asked.append("open", details.parentElement.id.slice(4));
+      }
+      const address = location.pathname + (asked.size ? "?" + asked : "");
+      const answer = await fetch(address, {cache: "no-store", signal: AbortSignal.timeout(10000)});
       const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
       if (!answer.ok || !isReady(fresh)) throw new Error("HTTP " + answer.status);
       if (isOther(fresh)) { location.reload(); return; }
@@ -121,7 +126,8 @@
     stale.hidden = failures < 2;
     document.body.classList.toggle("stale", failures >= 2);
     if (failures >= 2) {
-      const text = "The bridge does not answer. What is shown is of " + document.querySelector("footer time").textContent + ".";
+      const shownAt = document.querySelector("footer time").textContent;
+      const text = `The bridge does not answer. What is shown is of ${shownAt}.`;
       if (stale.textContent !== text) stale.textContent = text;
     }
     running = false;

@@ -8,6 +8,7 @@ from base64 import b64encode
 from collections.abc import Mapping
 from functools import cache
 from importlib import resources
+from urllib.parse import quote
 
 from jinja2 import Environment, FunctionLoader, StrictUndefined, Template
 from markupsafe import Markup, escape
@@ -16,8 +17,8 @@ from bridge.model.text.engine_phrases import in_plain_words
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import Answer, Known
 from bridge.report.page import page_of, read_query
-from bridge.report.page.times import ago, count, exact, short, span, until
-from bridge.report.page.view import PageView
+from bridge.report.page.times import ago, exact, short, span, until
+from bridge.report.page.view import PageView, service_look
 from bridge.report.status.table import cause_of_step, other_limits
 
 EVERY = 5
@@ -73,6 +74,11 @@ def _resource(name: str) -> str:
     return text.strip()
 
 
+def _unindented(name: str) -> str:
+    """Return a template without its indentation, which each of a thousand rows would repeat."""
+    return re.sub(r"^ +", "", _resource(name), flags=re.MULTILINE)
+
+
 @cache
 def _template() -> Template:
     environment = Environment(
@@ -80,22 +86,28 @@ def _template() -> Template:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        loader=FunctionLoader(_resource),
+        loader=FunctionLoader(_unindented),
     )
     environment.filters |= {
         "ago": ago,
         "cause_of_step": cause_of_step,
         "code": _mark_code,
-        "counted": count,
+        "data_url": _for_data_url,
         "exact": exact,
         "iso": timestamp,
         "other_limits": other_limits,
         "plain": in_plain_words,
+        "service_look": service_look,
         "short": short,
         "span": span,
+        "thousands": "{:,}".format,
         "until": until,
     }
     return environment.get_template("page.html.j2")
+
+
+def _for_data_url(markup: str) -> str:
+    return quote(" ".join(markup.split()), safe=" '/:=")
 
 
 def _mark_code(text: str) -> Markup:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -21,7 +21,15 @@ from bridge.model.versions.source import Ending, Source
 from bridge.report.http.answers import Known
 from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
-from bridge.report.page.view import Bar, Details, Row, ServiceDetails, Standing, TaskCount
+from bridge.report.page.view import (
+    Bar,
+    Details,
+    Row,
+    ServiceDetails,
+    Standing,
+    TaskCount,
+    service_look,
+)
 from bridge.report.remedies import remedy
 from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
@@ -84,7 +92,7 @@ def row_of(condition: Condition, scene: Scene) -> Row:
         lease=_lease_bar(condition, scene),
         quiet=standing == Standing.CURRENT or _is_shown_in_banner(condition, scene),
         moved=_rollout_progress(condition, scene) if standing == Standing.MOVES else None,
-        services=condition.services,
+        services=_worst_first(condition.services),
         setback=_setback(condition, scene),
     )
 
@@ -115,7 +123,8 @@ def details_of(condition: Condition, scene: Scene) -> Details:
     return Details(
         remedy="" if standing == Standing.MOVES else next_step(condition),
         services=tuple(
-            _service_details(condition, service, scene) for service in condition.services
+            _service_details(condition, service, scene)
+            for service in _worst_first(condition.services)
         ),
         rotations=rotations,
         timeline=timeline_of(rotations, scene.now),
@@ -175,6 +184,10 @@ def _has_task_without_secret(condition: Condition, scene: Scene) -> bool:
 
 
 # --- services -------------------------------------------------------------------------------------
+
+
+def _worst_first(services: Iterable[ServiceCondition]) -> tuple[ServiceCondition, ...]:
+    return tuple(sorted(services, key=lambda service: service_look(service).rank))
 
 
 def _service_details(

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
+from bridge.model.reasons import VAULT_AWAY, Reason
 from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.report.http.answers import Known
@@ -52,25 +52,27 @@ def headline(bridge_state: Known, rows: Sequence[Row]) -> Headline:
     if bridge_state.vitals.trouble:
         last = _secrets_headline(bridge_state.seen, rows)
         age = ago(bridge_state.now - bridge_state.seen.at)
-        detail = "" if last.detail == _ALL_WELL else f" {last.detail}"
+        detail = "" if last.detail in ("", _ALL_WELL) else f" {last.detail}"
         return Headline(Tone.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
     return _secrets_headline(bridge_state.seen, rows)
 
 
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
+    """Count each secret once, by its section, so that the figures are those of the filters."""
     counts = Counter(row.standing for row in rows)
-    detail = ", ".join(
-        f"{counts[standing]:,} {singular if counts[standing] == 1 else plural}"
-        for standing, (singular, plural) in _VERBS.items()
-        if counts[standing]
-    )
-    detail = f"{detail}." if detail else ""
     if leader_report.world is not None and words_of_vault(leader_report.world.vault):
-        return _vault_headline(leader_report.world, detail)
+        return _vault_headline(leader_report.world, _counts_sentence(counts))
+
     tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Tone.GOOD)
-    configured = [row for row in rows if row.reason not in NOT_CONFIGURED]
-    text = _current_sentence(sum(row.is_current is True for row in configured), len(configured))
-    return Headline(tone, text, detail or _ALL_WELL)
+    current = counts.pop(Standing.CURRENT, 0)
+    if len(rows) == 1:
+        singular, _ = _VERBS[rows[0].standing]
+        return Headline(tone, f"The secret {singular}.", _ALL_WELL if current else "")
+    total = count(len(rows), "secret")
+    if current == len(rows):
+        return Headline(tone, f"All {total} are current.", _ALL_WELL)
+    verb = "is" if current == 1 else "are"
+    return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
 
 
 def _vault_headline(world: World, detail: str) -> Headline:
@@ -85,18 +87,17 @@ _VERBS = {
     Standing.NEEDS: ("needs attention", "need attention"),
     Standing.MOVES: ("is rolling", "are rolling"),
     Standing.WAITS: ("is waiting", "are waiting"),
+    Standing.CURRENT: ("is current", "are current"),
 }
 _TONES = {Standing.NEEDS: Tone.BAD, Standing.MOVES: Tone.MOVES, Standing.WAITS: Tone.WAITS}
 
 
-def _current_sentence(current: int, total: int) -> str:
-    """Return a sentence that says how many secrets are on their current credential."""
-    if total == 1:
-        return f"The secret is {'' if current else 'not '}on its current credential."
-    if current < total:
-        verb = "is" if current == 1 else "are"
-        return f"{current:,} of {count(total, 'secret')} {verb} on the current credential."
-    return f"All {count(total, 'secret')} are on their current credential."
+def _counts_sentence(counts: Counter[Standing]) -> str:
+    parts = []
+    for standing, (singular, plural) in _VERBS.items():
+        if number := counts[standing]:
+            parts.append(f"{number:,} {singular if number == 1 else plural}")
+    return f"{', '.join(parts)}."
 
 
 def banners(bridge_state: Known) -> Iterator[Banner]:

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.cycle.rollout import Phase
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import Span
 from bridge.report.status.aliases import AliasLine
 from bridge.report.status.marks import Mark
@@ -32,6 +32,32 @@ class Tone(StrEnum):
     MOVES = "moves"
     WAITS = "waits"
     BAD = "bad"
+
+
+class Look(StrEnum):
+    """The symbol of a secret or a service; the worst first."""
+
+    DEGRADED = "degraded"
+    HELD = "held"
+    OVERDUE = "overdue"
+    ROLLING = "rolling"
+    SYNCED = "synced"
+
+    @property
+    def rank(self) -> int:
+        """The position in a list that begins with the worst."""
+        return _RANKS[self]
+
+
+_RANKS = {look: rank for rank, look in enumerate(Look)}
+
+
+def service_look(service: ServiceCondition) -> Look:
+    """Return the symbol of a service. An unhealthy one gets no tick, whatever its version."""
+    # The released class `Dot` has no reason.
+    if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
+        return Look.DEGRADED
+    return Look(service.state.lower())
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,6 +229,7 @@ class Row:
         lease: Remaining lifetime of the running version's credential; None if it has none.
         quiet: Whether to omit the message, because the secret is current or a banner shows it.
         moved: Tasks on the newest version, and desired tasks; None unless it is being rolled.
+        services: The worst first.
         details: None if the page does not contain them.
         setback: A note that the newest version failed or was rolled back; otherwise empty.
     """
@@ -223,6 +250,13 @@ class Row:
     services: tuple[ServiceCondition, ...]
     details: Details | None = None
     setback: str = ""
+
+    @property
+    def look(self) -> Look:
+        """The symbol. A secret that is synced but overdue gets no tick."""
+        if self.overdue and self.state == State.SYNCED:
+            return Look.OVERDUE
+        return Look(self.state.lower())
 
     @property
     def text(self) -> str:

@@ -55,6 +55,16 @@ def html(bridge_state: Known) -> str:
     return status_page(bridge_state).body.decode()
 
 
+def summary_of(name: str, view: PageView) -> str:
+    """Return the markup of a closed row."""
+    return render(view).partition(f'<summary id="s-{name}">')[2].partition("</summary>")[0]
+
+
+def figures(view: PageView) -> list[int]:
+    """Return the numbers of the headline, and of the sentence below it."""
+    return [int(number) for number in re.findall(r"\d+", f"{view.headline} {view.detail}")]
+
+
 def conditions(bridge_state: Known, *replacements: Condition) -> Known:
     """Return the bridge's state with these conditions in its plan."""
     assert bridge_state.seen
@@ -83,13 +93,9 @@ def condition(name: str = "db", **changes: Any) -> Condition:
 @pytest.mark.parametrize(
     ("known", "tone", "headline"),
     [
-        (page_scenes.fine().known(), Tone.GOOD, "All 12 secrets are on their current credential."),
-        (
-            page_scenes.rolling().known(),
-            Tone.MOVES,
-            "12 of 13 secrets are on the current credential.",
-        ),
-        (page_scenes.failed().known(), Tone.BAD, "13 of 17 secrets are on the current credential."),
+        (page_scenes.fine().known(), Tone.GOOD, "All 12 secrets are current."),
+        (page_scenes.rolling().known(), Tone.MOVES, "12 of 13 secrets are current."),
+        (page_scenes.failed().known(), Tone.BAD, "12 of 17 secrets are current."),
         (
             page_scenes.sealed().known(),
             Tone.BAD,
@@ -113,10 +119,18 @@ def test_headline_summarizes_each_scene(known: Known, tone: Tone, headline: str)
     assert (view.tone, view.headline) == (tone, headline)
 
 
+def test_the_headline_counts_each_secret_once_as_the_filters_do() -> None:
+    """An overdue and a paused secret have Vault's current version, yet are in other sections."""
+    view = view_of(page_scenes.with_overdue())
+    current, total, *others = figures(view)
+    assert [*others, current] == [section.count for section in view.sections] == [4, 1, 1, 11]
+    assert total == view.total == 17
+
+
 def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
     view = view_of(page_scenes.without_swarm())
     assert view.tone == Tone.BAD
-    assert view.headline == "Not known now. All 12 secrets are on their current credential."
+    assert view.headline == "Not known now. All 12 secrets are current."
     assert view.detail.startswith("That was 3m ago.")
     assert view.facts[0] == Fact("Bridge", "waits")
     (banner,) = view.banners
@@ -170,6 +184,7 @@ def test_problems_of_the_whole_bridge_are_banners() -> None:
     assert "see CHG-4711" in banners["Paused by an operator"]
     assert "The bridge's own credential expires in 2d" in banners
     assert len(banners) == 3
+    assert [banner.tone for banner in view_of(bridge_state).banners][-1] == Tone.WAITS
 
 
 # --- rows -----------------------------------------------------------------------------------------
@@ -195,12 +210,35 @@ def test_overdue_secret_needs_attention() -> None:
     )
     assert rows(view)["db"].standing == Standing.NEEDS
     assert ">overdue<" in render(view)
+    assert "#i-overdue" in summary_of("db", view)
+    assert "#i-synced" not in summary_of("db", view)
 
 
-def test_a_secret_that_is_no_longer_configured_is_not_counted() -> None:
+def test_the_worst_secrets_come_first() -> None:
+    mixed = (
+        condition("overdue", created=NOW - DAY, overdue=True),
+        condition("held", state=State.HELD, reason=Reason.PERMISSION_DENIED),
+        condition("z_failed", state=State.DEGRADED, reason=Reason.ROLL_FAILED),
+        condition("a_failed", state=State.DEGRADED, reason=Reason.ROLL_FAILED),
+    )
+    view = view_of(conditions(page_scenes.empty().known(), *mixed))
+    assert list(rows(view)) == ["z_failed", "a_failed", "held", "overdue"]
+
+
+def test_a_row_names_its_services_and_the_worst_first() -> None:
+    bridge_state = page_scenes.fine().known()
+    *services, last = rows(view_of(bridge_state))["search_elastic_password"].services
+    unhealthy = replace(last, reason=Reason.SERVICE_UNHEALTHY)
+    view = view_of(conditions(bridge_state, condition(services=(*services, unhealthy))))
+    named = re.findall(r'<i class="(\w+)"></i>(\w+)', summary_of("db", view))
+    assert named == [("degraded", last.name), *(("synced", s.name) for s in services[:2])]
+    assert "+9" in summary_of("db", view)
+
+
+def test_a_secret_that_is_no_longer_configured_waits() -> None:
     gone = condition("old", state=State.HELD, reason=Reason.UNMAPPED, vault_version=None)
     view = view_of(conditions(page_scenes.empty().known(), condition(), gone))
-    assert view.headline == "The secret is on its current credential."
+    assert figures(view) == [1, 2, 1]
     assert rows(view)["old"].standing == Standing.WAITS
 
 
@@ -253,8 +291,7 @@ def test_a_new_secret_is_not_current_before_all_tasks_have_it(
     assert (row.standing, row.running_version) == (Standing.MOVES, running)
     assert row.moved == (moved, len(states))
     assert row.is_current == (moved == len(states))
-    on = "" if row.is_current else "not "
-    assert view.headline == f"The secret is {on}on its current credential."
+    assert view.headline == "The secret is rolling."
 
 
 def test_details_show_remedy_writer_and_marks() -> None:
