@@ -51,9 +51,8 @@ services:
     deploy:
       replicas: 2           # a leader, and a standby that takes over if the leader stops
       endpoint_mode: dnsrr  # the service needs no virtual IP
-      placement:
+      placement:            # by default, Swarm prefers a node without a task of this service
         constraints: [node.role == manager]       # only managers serve the Swarm API
-        preferences: [{spread: node.id}]          # on different managers, if possible
       update_config:
         order: start-first  # start the new task as a standby before the old one stops
         parallelism: 1      # one replica keeps running during an update

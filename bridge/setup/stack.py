@@ -1,9 +1,8 @@
-"""Writes the bridge's own stack, with the names of a first configuration."""
+"""Builds the bridge's own stack from the files in ``stack_parts``, for a first configuration."""
 
 from __future__ import annotations
 
-import re
-from importlib import resources
+from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
@@ -13,15 +12,10 @@ from bridge.setup.first_config import CREDENTIALS, Answers
 PREFIX = "vault_"
 """Default prefix of the names of the bridge's own Docker secrets."""
 
-_REFERENCES = re.compile(r"(?:^      - \{source: vault_(?:role_id|secret_id), .*\n)+", re.MULTILINE)
-_CA = re.compile(r"^      - \{source: vault_ca, .*\n", re.MULTILINE)
-_DECLARATIONS = re.compile(r"(?:^  vault_\w+: \{external: true\}\n)+", re.MULTILINE)
-_FOR_OUR_USER = 'uid: "65532", gid: "65532", mode: 0400'
-
 
 def template() -> str:
     """Return the stack as it is documented: for a login with AppRole, and a private CA."""
-    return resources.files("bridge.setup").joinpath("stack.yml").read_text(encoding="utf-8")
+    return stack(Answers(address="", method="approle", ca="ca.pem"))
 
 
 def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
@@ -30,30 +24,52 @@ def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
     return {purpose: f"{prefix}{purpose}" for purpose in [*parts, *(["ca"] if answers.ca else [])]}
 
 
-def stack(answers: Answers, prefix: str = PREFIX, config: str = "bridge.yaml") -> str:
+def stack(
+    answers: Answers,
+    prefix: str = PREFIX,
+    config: str = "bridge.yaml",
+    *,
+    guard: bool = False,
+    port: int | None = None,
+) -> str:
     """Return the stack for these answers.
 
     Args:
         prefix: Prefix of the names of the bridge's own Docker secrets.
         config: Name of the configuration file, which is in the same folder as the stack's.
+        guard: Whether the service ``proxy`` is the guard, and not HAProxy.
+        port: Where each manager publishes the status page; None if it is not published.
     """
     names = docker_secrets(answers, prefix)
-    references = "".join(
-        f"      - {{source: vault_{purpose}, target: {purpose}, {_FOR_OUR_USER}}}\n"
-        for purpose in names
-        if purpose != "ca"
+    instance = "" if answers.instance == "default" else f"{answers.instance}_"
+    return stack_part(
+        "stack",
+        secrets={purpose: _name_field(purpose, name) for purpose, name in names.items()},
+        config_file=inline(escape_dollars(f"./{config}")),
+        config_prefix=f"vault-bridge_{instance}",
+        guard=guard,
+        port=port,
     )
-    declarations = "".join(
-        f"  vault_{purpose}: {{external: true{_name_field(purpose, name)}}}\n"
-        for purpose, name in names.items()
+
+
+def stack_part(name: str, **values: object) -> str:
+    """Return the text of a file in ``stack_parts``, with these values filled in."""
+    environment = Environment(
+        loader=PackageLoader("bridge.setup", "stack_parts"),
+        # Swarm's own templates, which the stack uses, have Jinja's usual braces.
+        block_start_string="[%",
+        block_end_string="%]",
+        variable_start_string="[[",
+        variable_end_string="]]",
+        comment_start_string="[#",
+        comment_end_string="#]",
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+        undefined=StrictUndefined,
+        autoescape=False,  # noqa: S701 - YAML; callers quote their values
     )
-    text = _REFERENCES.sub(lambda _: references, template())
-    text = text if answers.ca else _CA.sub("", text)
-    text = _DECLARATIONS.sub(lambda _: declarations, text)
-    text = text.replace("file: ./bridge.yaml", f"file: {inline(escape_dollars(f'./{config}'))}")
-    if answers.instance != "default":
-        text = text.replace("name: vault-bridge_", f"name: vault-bridge_{answers.instance}_")
-    return text
+    return environment.get_template(f"{name}.yml.j2").render(values)
 
 
 def _name_field(purpose: str, name: str) -> str:

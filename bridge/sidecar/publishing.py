@@ -6,6 +6,8 @@ knows the status.
 
 from __future__ import annotations
 
+from bridge.setup.stack import stack_part
+
 SERVICE = "status"
 """Key of the service, and of its Docker config."""
 
@@ -53,28 +55,6 @@ backend any
     server-template bridge 8 tasks.bridge:{port}
 """
 
-_SERVICE = """\
-  {service}:                   # publishes the leader's status page and metrics on each manager
-    <<: *service
-    image: ${{HAPROXY_IMAGE:?name the image by its digest}}
-    user: "65533:65533"     # an unprivileged user, without secrets or access to Docker
-    entrypoint: [haproxy, -db, -f, /etc/haproxy.cfg]
-    configs:
-      - {{source: {service}, target: /etc/haproxy.cfg, mode: 0444}}
-    networks: [vault]
-    ports:
-      - {{published: {published}, target: {listen}, mode: host}}
-    stop_grace_period: 2s
-    deploy:
-      mode: global
-      endpoint_mode: dnsrr
-      placement: {{constraints: [node.role == manager]}}
-      restart_policy: {{condition: any, delay: 1s}}
-      update_config: {{failure_action: rollback, monitor: 10s}}
-      resources:
-        limits: {{cpus: "0.5", memory: 64M, pids: 64}}
-"""
-
 
 def rules(port: int = PORT, *, tls: bool = False) -> str:
     """Return HAProxy's configuration for bridges that listen on a port."""
@@ -83,9 +63,12 @@ def rules(port: int = PORT, *, tls: bool = False) -> str:
 
 
 def published(stack: str, port: int) -> str:
-    """Return the bridge's stack with the service that publishes the page at a port."""
+    """Add the service that publishes the page to the text of a stack.
+
+    A released function. ``init`` passes the port to ``bridge.setup.stack.stack`` instead.
+    """
     token = f'{{source: {TOKEN}, target: {TOKEN}, uid: "65532", gid: "65532", mode: 0400}}'
-    service = _SERVICE.format(service=SERVICE, published=port, listen=PORT)
+    service = stack_part("status", port=port)
     for before, after in (
         ("    volumes:\n", f"      - {token}\n    volumes:\n"),
         ("\nconfigs:\n", f"\n{service}\nconfigs:\n  {SERVICE}: {{file: ./{RULES}}}\n"),

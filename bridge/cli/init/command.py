@@ -418,7 +418,6 @@ def _output_document(
     """Return the policies, commands and stack as a document for ``--json``."""
     from bridge.report.policy import rules as written
     from bridge.setup.stack import PREFIX, secret_commands, stack
-    from bridge.sidecar.guarding import guarded
 
     desired, vault = configuration.desired, configuration.settings.vault
     output: dict[str, Any] = {
@@ -428,8 +427,7 @@ def _output_document(
     if answers.stack:
         prefix = given.docker_prefix or PREFIX
         output["docker_secrets"] = list(secret_commands(answers, prefix))
-        text = stack(answers, prefix, Path(config).name)
-        output["stack"] = guarded(text) if given.guard else text
+        output["stack"] = stack(answers, prefix, Path(config).name, guard=given.guard)
     return output
 
 

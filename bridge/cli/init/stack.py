@@ -110,22 +110,23 @@ def files(
     from bridge.report.policy.engine import haproxy
     from bridge.setup.first_config import HTTP
     from bridge.setup.stack import PREFIX, stack
-    from bridge.sidecar import guarding, publishing
+    from bridge.sidecar import publishing
     from bridge.sidecar.launcher import MODE
 
     folder, file = launcher.config.parent, launcher.stack_file
-    text = stack(answers, given.docker_prefix or PREFIX, launcher.config.name)
-    contents = {file: text, folder / "haproxy.cfg": haproxy(), launcher.file: launcher.text()}
+    prefix = given.docker_prefix or PREFIX
     # A stack that is written again, as for --publish, must not lose its guard unnoticed.
-    if given.guard or has_guard(file):
-        text = contents[file] = str(guarding.guarded(text))
-        del contents[folder / "haproxy.cfg"]
+    guard = given.guard or has_guard(file)
+    text = stack(answers, prefix, launcher.config.name, guard=guard, port=answers.publish or None)
+    contents = {file: text}
+    if not guard:
+        contents[folder / "haproxy.cfg"] = haproxy()
+    contents[launcher.file] = launcher.text()
     token = folder / publishing.TOKEN
     if answers.publish:
         http = configuration.settings.http
         if not http or http.local or http.token_file != answers.file(publishing.TOKEN):
             raise click.UsageError(f"--publish: first put this line into {launcher.config}: {HTTP}")
-        contents[file] = publishing.published(text, answers.publish)
         if file.exists() and not (given.force or is_there(file, contents[file].encode())):
             raise click.UsageError(f"--publish rewrites {file}: save your edits, and add --force")
         contents[folder / publishing.RULES] = publishing.rules(http.port, tls=bool(http.cert_file))

@@ -16,6 +16,8 @@ from bridge.model.configuration.desired import Format
 from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
 from bridge.setup.first_config import PROXY, Answers, FirstSecret, config_text, scalar
 from bridge.setup.stack import docker_secrets, secret_commands, stack, template
+from bridge.sidecar.guarding import guarded
+from bridge.sidecar.publishing import PORT, published
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 
@@ -133,6 +135,25 @@ def _targets(text: str) -> dict[str, str]:
 
 def test_the_usual_answers_are_the_documented_stack() -> None:
     assert stack(BASE) == template()
+
+
+@pytest.mark.parametrize("port", [None, 8443])
+def test_a_stack_that_moves_to_the_guard_equals_a_new_one(port: int | None) -> None:
+    moved = guarded(stack(BASE, port=port))
+    assert moved
+    assert yaml.safe_load(moved) == yaml.safe_load(stack(BASE, guard=True, port=port))
+
+
+@pytest.mark.parametrize("guard", [False, True])
+def test_a_stack_that_is_published_later_equals_a_new_one(guard: bool) -> None:
+    later = published(stack(BASE, guard=guard), 8443)
+    assert yaml.safe_load(later) == yaml.safe_load(stack(BASE, guard=guard, port=8443))
+
+
+def test_a_stack_with_the_guard_asks_for_haproxy_only_to_publish() -> None:
+    assert "haproxy" not in stack(BASE, guard=True).lower()
+    services = yaml.safe_load(stack(BASE, guard=True, port=8443))["services"]
+    assert services["status"]["ports"] == [{"published": 8443, "target": PORT, "mode": "host"}]
 
 
 def test_the_stack_has_the_secrets_that_the_configuration_reads(tmp_path: Path) -> None:
