@@ -118,4 +118,5 @@ def test_page_and_metrics_show_the_phase_of_each_rollout(lab: Lab) -> None:
 
     eventually(lambda: phases() == {("Idle", api), ("Deferred", batch)})
     page = scrapes.wait_for("/", 200, "rollout: ")
-    assert re.findall(r"</svg>([\w-]+)</th>.*rollout: (\w+)", page) == [(batch, "Deferred")]
+    in_one_row = r"</svg>([\w-]+)</th>(?:(?!</tr>).)*rollout: (\w+)"
+    assert re.findall(in_one_row, page, re.DOTALL) == [(batch, "Deferred")]
