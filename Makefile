@@ -28,7 +28,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools test-backends acceptance test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image clean
+.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -129,6 +129,13 @@ acceptance: needs-acceptance recipe-tools ## Run all tests in their long form
 	$(BIN)/python -m pytest -m alone
 	$(PYTEST) -m "not alone" --timeout 1800
 
+long-servers: needs-acceptance recipe-tools ## Run the tests marked `acceptance`, except the models
+	$(BIN)/python -m pytest -m "acceptance and alone"
+	$(PYTEST) -m "acceptance and not alone" --ignore tests/model --timeout 1800
+
+long-models: $(STAMP) ## Run the models in their long form; BRIDGE_MODEL_SEED selects other examples
+	$(PYTEST) -n auto -m acceptance tests/model --timeout 1800
+
 # VAULT_VERSION: one that conda-forge has, such as 1.19.0; else its newest.
 VAULT_VERSION :=
 HASHICORP := $(if $(VAULT_VERSION),build/vault-$(VAULT_VERSION),.hashicorp)/bin/vault
@@ -163,7 +170,7 @@ test-python: needs-clocks $(HASHICORP) $(IMAGE_PYTHON) ## Run TLS, templates and
 
 test-engines: needs-engines ## Check rolls, aliases and image pins on the newest engines in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py
-	$(BIN)/python -m pytest -m engines tests/integration/test_deploy_loop.py tests/docs/test_hosts_page.py
+	$(BIN)/python -m pytest -m engines --ignore tests/integration/test_fidelity.py
 
 test-machines: needs-machines ## Rotate through the routing mesh of two emulated machines, and pull their plugs; needs all processors
 	$(BIN)/python -m tests.machines
@@ -216,10 +223,24 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 
 # BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
 BASE ?= python:3.13-slim
-IMAGE ?= vault-swarm-bridge:$(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' bridge/__init__.py)
+VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' bridge/__init__.py)
+IMAGE ?= vault-swarm-bridge:$(VERSION)
 BUILT := build/image
 TOOLS := $(BUILT)/tools
-image: ## Build the image; its base's digest and its bill of materials go to build/image
+image: image-and-tools ## Build the image; its base's digest and its bill of materials go to build/image
+	@rm -rf $(TOOLS)
+
+# TAG: the Git tag that is being released, if there is one.
+TAG :=
+release: tag-is-version image-and-tools ## Build the wheel, the source archive and the image with its bill of materials, in dist
+	@sh image/release.sh $(IMAGE) $(VERSION) $(BUILT) $(TOOLS) dist
+	@rm -rf $(TOOLS)
+
+tag-is-version:
+	@[ -z "$(TAG)" ] || [ "$(TAG)" = v$(VERSION) ] || \
+		{ echo "The tag is $(TAG), but bridge/__init__.py has the version $(VERSION). Make them agree." >&2; exit 2; }
+
+image-and-tools:
 	@$(PACKAGES) python
 	@rm -rf $(BUILT)
 	@mkdir -p $(BUILT)/wheels
@@ -239,4 +260,4 @@ image: ## Build the image; its base's digest and its bill of materials go to bui
 	@echo "Built $(IMAGE). To build it again on the same base: make image BASE=$$(cat $(BUILT)/base)"
 
 clean: ## Remove everything that these commands installed here
-	rm -rf $(VENV) build .engines .hashicorp .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .coverage*
+	rm -rf $(VENV) build dist .engines .hashicorp .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .coverage*

@@ -1,7 +1,7 @@
 #!/bin/sh
 # sbom.sh IMAGE FOLDER TOOLS: writes FOLDER/sbom.cdx.json, the bill of materials of the Python packages
 # that are in an image, in the form of CycloneDX. It looks at what is in the image, not at what should be.
-# TOOLS is an environment with requirements/image.txt, which is removed at the end.
+# TOOLS is an environment with requirements/image.txt.
 set -eu
 image=$1 folder=$2 tools=$3
 
@@ -35,5 +35,5 @@ bridge["version"] = version(bridge["name"])  # pyproject.toml does not have the 
 file.write_text(json.dumps(bill, indent=2, sort_keys=True) + "\n")
 PYTHON
 mv "$listed/sbom.json" "$folder/sbom.cdx.json"
-rm -rf "$folder/content" "$tools"
+rm -rf "$folder/content"
 echo "$folder/sbom.cdx.json"

@@ -4,34 +4,18 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:  # before a release
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      # The tests take their servers from Debian's packages, and start Docker engines of their own.
-      image: debian:12
-      options: --privileged --cgroupns=host --init
-    steps:
-      - name: Install what the checkout and make need
-        run: |
-          apt-get -qq update
-          apt-get -qq install -y --no-install-recommends ca-certificates git make procps python3-venv
-          git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0  # a test runs the code of an earlier release
-          persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2  # for HashiCorp Vault, OpenTofu and Python 3.13
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-      - run: .ci/run
+    uses: ./.github/workflows/stages.yml
+    with:
+      stages: '["test", "servers", "delivery", "chaos", "models", "guard", "vault", "oldest-vault", "python"]'
+      minutes: 60

@@ -43,6 +43,12 @@ def test_make_tags_the_image_with_this_version() -> None:
     assert _TAG.findall(commands.partition("--tag")[2])[0] == __version__
 
 
+def test_a_release_needs_the_tag_of_this_version() -> None:
+    _run("make", "tag-is-version", f"TAG=v{__version__}", cwd=ROOT)
+    with pytest.raises(subprocess.CalledProcessError):
+        _run("make", "tag-is-version", f"TAG=v{__version__}1", cwd=ROOT)
+
+
 @pytest.mark.parametrize("is_checkout", [True, False])
 def test_a_wheel_has_this_version_and_the_revision_of_its_checkout(
     tmp_path: Path, is_checkout: bool

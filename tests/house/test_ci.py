@@ -1,0 +1,112 @@
+"""`.ci/run` calls the right targets and reports their failures, and the workflows miss no stage."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.house.source import ROOT
+
+_MAKE = """\
+#!/bin/sh
+echo "$1 $BRIDGE_MODEL_SEED" >>calls
+echo "output of $1"
+[ "$CI" = true ] && [ "$1" != "$FAILING" ]
+"""
+BEFORE_MODELS = ["test", "test-servers", "test-delivery", "chaos"]
+BESIDE_MODELS = ["test-guard", "test-vault", "test-vault", "test-python"]
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    code: int
+    output: str
+    targets: list[str]
+    seeds: list[str]
+
+
+@pytest.fixture
+def ci(tmp_path: Path):
+    """Runs a copy of `.ci/run` with a `make` that only records its calls."""
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    (tmp_path / "make").write_text(_MAKE)
+    (tmp_path / "make").chmod(0o755)
+
+    def run(*arguments: str, **environ: str) -> Run:
+        calls = tmp_path / "calls"
+        calls.write_text("")
+        result = subprocess.run(
+            [tmp_path / ".ci/run", *arguments],
+            env={"PATH": f"{tmp_path}:{os.defpath}", **environ},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        lines = [line.split(" ") for line in calls.read_text().splitlines()]
+        targets = [target for target, _ in lines]
+        seeds = [seed for _, seed in lines if seed]
+        return Run(result.returncode, result.stdout + result.stderr, targets, seeds)
+
+    return run
+
+
+def _listed(ci) -> list[list[str]]:
+    """Return the stages of each commit, and those of each week."""
+    return [line.partition(":")[2].split() for line in ci("--list").output.splitlines()]
+
+
+def test_without_arguments_it_runs_the_stages_of_a_commit(ci) -> None:
+    run = ci()
+    assert (run.code, run.seeds) == (0, [])
+    assert sorted(run.targets) == sorted(ci(*_listed(ci)[0]).targets)
+    run.targets.remove("test-models")
+    assert run.targets == BEFORE_MODELS + BESIDE_MODELS
+
+
+@pytest.mark.parametrize("target", dict.fromkeys([*BEFORE_MODELS, "test-models", *BESIDE_MODELS]))
+def test_any_failure_fails_the_whole_run(ci, target: str) -> None:
+    run = ci(FAILING=target)
+    assert run.code == 1
+    assert ("output of test-models" in run.output) == (target not in BEFORE_MODELS)
+
+
+def test_named_stages_run_in_their_order_until_one_fails(ci) -> None:
+    run = ci("guard", "servers", "python", FAILING="test-servers")
+    assert (run.code, run.targets) == (1, ["test-guard", "test-servers"])
+
+
+@pytest.mark.parametrize("name", ["gaurd", "", "test servers", "--help"])
+def test_an_unknown_stage_runs_nothing_and_lists_the_stages(ci, name: str) -> None:
+    run = ci("test", name)
+    assert (run.code, run.targets) == (2, [])
+    assert "oldest-vault" in run.output
+
+
+def test_each_stage_calls_a_target_of_the_makefile(ci) -> None:
+    each_commit, each_week = _listed(ci)
+    targets = ci(*each_commit, *each_week).targets
+    assert len(targets) == len(each_commit + each_week)
+    assert set(targets) <= set(re.findall(r"(?m)^([\w-]+):", (ROOT / "Makefile").read_text()))
+
+
+def test_the_long_models_get_a_seed_that_can_be_repeated(ci) -> None:
+    run = ci("long-models")
+    (seed,) = run.seeds
+    assert f"BRIDGE_MODEL_SEED={int(seed)} " in run.output
+    assert ci("long-models", BRIDGE_MODEL_SEED="7").seeds == ["7"]
+
+
+def test_the_workflows_run_every_stage(ci) -> None:
+    stages = []
+    for name in ("ci.yml", "weekly.yml"):
+        workflow = yaml.safe_load((ROOT / ".github/workflows" / name).read_text())
+        stages.append(json.loads(workflow["jobs"]["test"]["with"]["stages"]))
+    assert stages == _listed(ci)
