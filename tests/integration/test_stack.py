@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 import tarfile
 import tempfile
 import time
@@ -12,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from zipfile import ZipFile
 
 import pytest
 
@@ -261,20 +263,39 @@ BUILT = ROOT / "build/image"
 
 
 def _build(swarm: PrivateSwarm, registry: Registry) -> str:
-    """Build the image as its page says; returns its name."""
+    """Build the image, with the other files of a release; returns its name."""
     docker(swarm, "import", str(debian()), "python:base")
     base = registry.push("python:base")
     repository, _, digest = base.partition("@")
     tag, name = f"{repository}:pushed", "vault-swarm-bridge:built"
     environ = {**os.environ, "DOCKER_HOST": swarm.host, "DOCKER_BUILDKIT": "0"}
     arguments = [f"BASE={tag}", f"IMAGE={name}", f"WHEELS={wheels()}"]
-    command = ["make", "--silent", "image", *arguments, "BUILD_OPTIONS=--network none"]
+    command = ["make", "--silent", "release", *arguments, "BUILD_OPTIONS=--network none"]
     result = subprocess.run(
         command, cwd=ROOT, env=environ, capture_output=True, text=True, check=False
     )
     assert result.returncode == 0, result.stderr[-3000:]
     assert (BUILT / "base").read_text() == f"{tag}@{digest}\n"
     return name
+
+
+def _assert_release_is_whole(swarm: PrivateSwarm, image: str, folder: Path) -> None:
+    """Each file has its checksum, the image loads, and the sources make the same package."""
+    dist = ROOT / "dist"
+    checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=dist, text=True)
+    assert checked.count(": OK") == len(list(dist.glob("vault*"))) == 4
+
+    image_id = docker(swarm, "image", "inspect", "--format", "{{.Id}}", image)
+    docker(swarm, "image", "rm", image)
+    docker(swarm, "load", "--input", str(next(dist.glob("*.image.tar.gz"))))
+    assert docker(swarm, "image", "inspect", "--format", "{{.Id}}", image) == image_id
+
+    sources = next(dist.glob("vault_swarm_bridge-*.tar.gz"))
+    build = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--no-build-isolation"]
+    subprocess.run([*build, "--wheel-dir", folder, sources], check=True)
+    wheel = next(dist.glob("*.whl"))
+    with ZipFile(wheel) as released, ZipFile(folder / wheel.name) as rebuilt:
+        assert set(released.namelist()) == {*rebuilt.namelist(), "bridge/revision.txt"}
 
 
 def _assert_small_and_bare(swarm: PrivateSwarm, image: str, exported: Path) -> None:
@@ -315,6 +336,7 @@ def test_ten_rotations_by_an_image_that_was_pulled(
     """
     swarm, registry = pulling
     built = _build(swarm, registry)
+    _assert_release_is_whole(swarm, built, tmp_path / "wheel")
     _assert_small_and_bare(swarm, built, tmp_path / "exported.tar")
     import_haproxy(swarm, "haproxy:local")
     (tmp_path / "next").mkdir()
