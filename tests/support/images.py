@@ -33,28 +33,31 @@ class CommandFailed(Exception):
     """A command of the tests failed; the message has its error output."""
 
 
-def import_bridge(swarm: Engine, name: str) -> None:
+def import_bridge(swarm: Engine, name: str, package: Path = ROOT / "bridge") -> None:
     """Import an image of the bridge without a build, from the files that ``collect`` takes.
 
     It is set up by the same lines of the Dockerfile as one that is built.
+
+    Args:
+        package: The folder ``bridge`` of this checkout, or of a release.
     """
     with tempfile.TemporaryDirectory() as folder:
         tree = Path(folder, "tree.tar")
-        pack_bridge(tree)
+        pack_bridge(tree, package)
         _import(swarm, tree, name, _setup())
 
 
-def pack_bridge(target: Path) -> None:
+def pack_bridge(target: Path, package: Path = ROOT / "bridge") -> None:
     """Make an archive of all files of such an image.
 
     The bridge is compiled, as in an image that is built: else each health check compiles it again.
     """
-    compileall.compile_dir(ROOT / "bridge", quiet=2)
+    compileall.compile_dir(package, quiet=2)
     shutil.copyfile(_cached("tree", ".tar", _collect_tree, _RUN, _COLLECT), target)
     version = f"python{sys.version_info.major}.{sys.version_info.minor}"
     destination = HOME / "lib" / version / "site-packages/bridge"
     with tarfile.open(target, "a") as archive:
-        archive.add(ROOT / "bridge", f".{destination}", filter=_owned_by_root)
+        archive.add(package, f".{destination}", filter=_owned_by_root)
 
 
 def import_haproxy(swarm: Engine, name: str) -> None:

@@ -1,0 +1,149 @@
+"""A running stack of the previous release is upgraded by the changelog's commands alone."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import tempfile
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from tests.docs.pages import blocks, instead, sections
+from tests.docs.test_stack_pages import Site
+from tests.support.images import docker, import_bridge
+from tests.support.lab import ROOT, Lab
+from tests.support.logins import HEALTH, LoginLoad
+from tests.support.processes import eventually
+from tests.support.swarm import IMAGE
+
+pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(1800)]
+
+PREVIOUS = "fa833ea9"
+"""The commit of the release that is upgraded."""
+
+_SECRET = """\
+  shop_db:
+    database: {{mount: {mount}, role: shop}}
+    format: json
+    alias: true
+    lease: {{grace: 2s}}
+"""
+
+
+def _image_in(commands: str) -> str:
+    (image,) = set(re.findall(r"vault-swarm-bridge:\S+", commands))
+    return image
+
+
+def _install_previous_release(site: Site) -> None:
+    """Follow that release's README, with a dynamic credential as a further secret."""
+    release = site.folder / "release"
+    release.mkdir()
+    archive = subprocess.check_output(["git", "archive", PREVIOUS, "bridge", "README.md"], cwd=ROOT)
+    subprocess.run(["tar", "-x"], input=archive, cwd=release, check=True)
+    example, installation, *_ = blocks(sections(str(release / "README.md"))["Deploy"])
+    import_bridge(site.swarm, _image_in(installation), release / "bridge")
+
+    site.sh(instead(example, {"make image\n": ""}))
+    site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
+    init, _, deploy = installation.strip().rpartition("\n")
+    site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
+    site.hurry()
+
+    site.database.role("shop")
+    secret = _SECRET.format(mount=site.database.mount)
+    site.manager.edit("bridge.yaml", "  db_password:\n", f"{secret}  db_password:\n")
+    site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
+    site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
+    site.sh(f"vault-bridge policy --commands | sh\n{deploy}")
+    eventually(lambda: "shop_db" in site.swarm.secret_names())
+
+
+class Shop:
+    """A stack that names the alias, and whose two tasks log in all the time."""
+
+    def __init__(self, site: Site, load: LoginLoad) -> None:
+        self.site = site
+        self.load = load
+        volumes = [
+            f"{mount['Source']}:{mount['Target']}:{'ro' if mount['ReadOnly'] else 'rw'}"
+            for mount in load.mounts
+        ]
+        update = {"order": "start-first", "failure_action": "rollback", "monitor": "2s"}
+        health = {"test": HEALTH["Test"], "interval": "1s", "timeout": "90s", "retries": 60}
+        api = {
+            "image": IMAGE,
+            "command": load.command,
+            "environment": {"TASK": "{{.Task.ID}}"},
+            "volumes": volumes,
+            "secrets": [{"source": "shop_db", "target": "db"}],
+            "healthcheck": health,
+            "deploy": {"replicas": 2, "endpoint_mode": "dnsrr", "update_config": update},
+        }
+        secrets = {"shop_db": {"external": True}}
+        stack = {"version": "3.8", "services": {"api": api}, "secrets": secrets}
+        (site.manager.home / "shop.yml").write_text(json.dumps(stack))
+
+    def deploy(self) -> None:
+        """Deploy the unchanged file, and wait until the tasks log in with the alias."""
+        self.site.sh("docker stack deploy --resolve-image never -c shop.yml shop")
+        eventually(lambda: list(self.tasks().values()) == ["shop_db"] * 2)
+        self.site.sh("vault-bridge sync")
+        self.keep_logging_in()
+
+    def rotate(self) -> None:
+        (former,) = self.site.database.users()
+        self.site.sh("vault-bridge rotate shop_db --wait=ended")
+        eventually(lambda: former not in self.site.database.users())
+        self.deploy()
+
+    def tasks(self) -> dict[str, str]:
+        """Return the Docker secret of each running task."""
+        return {
+            task["ID"]: task["Spec"]["ContainerSpec"]["Secrets"][0]["SecretName"]
+            for task in self.site.swarm.tasks("shop_api")
+        }
+
+    def keep_logging_in(self) -> None:
+        self.load.wait_for(self.load.totals().ok + 10)
+
+
+def _running_images(site: Site) -> set[str]:
+    """Return the ids of the images in which the bridges and the guard run."""
+    tasks = [*site.swarm.tasks("bridge_bridge"), *site.swarm.tasks("bridge_proxy")]
+    containers = [task["Status"]["ContainerStatus"]["ContainerID"] for task in tasks]
+    return set(docker(site.swarm, "inspect", "--format", "{{.Image}}", *containers).split())
+
+
+def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, postgres):
+    _, newest, *_ = sections("CHANGELOG.md").values()
+    (steps,) = blocks(newest)
+    with ExitStack() as exit_stack:
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, postgres)
+        lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
+        _install_previous_release(site)
+        load = LoginLoad(lab, postgres, site.database, "shop", secret="", create=False)
+        shop = Shop(site, load)
+        shop.deploy()
+        shop.rotate()
+        tasks, users = shop.tasks(), site.database.users()
+
+        import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
+        new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", _image_in(steps))
+        assert new.strip() not in _running_images(site)
+        site.sh(instead(steps, {"make image\n": ""}))
+        eventually(lambda: _running_images(site) == {new.strip()})
+
+        # The new release takes the credential over as it is.
+        site.sh("vault-bridge check; vault-bridge sync; vault-bridge status")
+        shop.keep_logging_in()
+        assert (shop.tasks(), site.database.users()) == (tasks, users)
+
+        shop.rotate()
+        print(load.totals())
+        assert len(load.users_seen()) == 3
+        assert load.refusals() == load.others() == []
+        assert site.refusals() == []
