@@ -8,12 +8,13 @@ own observation.
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.cycle import decide
 from bridge.decide.rollout.waves import waves_for
-from bridge.model.configuration.desired import AskedBy, Desired, wave_of
+from bridge.model.configuration.desired import AskedBy, Desired, Rollout, wave_of
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -41,7 +42,8 @@ from bridge.model.stored.docker_secret import (
 )
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.requests import WISH, read_wishes
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import moment, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
@@ -52,6 +54,12 @@ _FORECAST_TTL = 10.0 * 365 * 86400
 """Lifetime of a simulated credential in seconds; so long that its expiry plays no part."""
 
 _REVOCATION_STEPS = frozenset((Tend.SHORTEN, Tend.REVOKE, Tend.ROTATE, Tend.REVOKE_CERTIFICATE))
+
+_REPLACING_A_TASK = 2.0
+"""A guess at the seconds in which Swarm stops one task and starts another."""
+
+_WITHOUT_TASKS = 1.0
+"""Seconds for which a service counts towards ``max_in_flight`` if no task is replaced."""
 
 _SecretAndService = tuple[str, str]
 """Names of a secret and of a service."""
@@ -80,6 +88,7 @@ def foresee(desired: Desired, world: World, plan: Plan, memory: Memory, now: flo
         waiting=tuple(_waiting(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_held_without_hold(plan)),
         conditions=plan.conditions,
+        duration=_duration(changes, world.swarm, desired.rollout),
     )
 
 
@@ -118,6 +127,40 @@ def _stuck_behind_wave(
         return {}
     waiting = (h for h in decide(desired, world, memory, now).holds if not h.waits)
     return {(h.secret, h.service): h for h in waiting if h.reason == Reason.WAITING_FOR_WAVE}
+
+
+# --- the duration ---------------------------------------------------------------------------------
+
+
+def _duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> float:
+    """Estimate the seconds until all rollouts have baked, if none fails or is held."""
+    rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
+    places = rollout.most_in_flight(len(rolls))
+    waves = grouped((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
+    duration = 0.0
+    for services in waves.values():
+        # Each service takes the place that is free first.
+        free_at = [0.0] * min(places, len(services))
+        baked_at = 0.0
+        for service in services:
+            settled_at = free_at[0] + _update_duration(service)
+            heapq.heapreplace(free_at, settled_at)
+            # Swarm's monitor period is the first part of the bake.
+            baked_at = max(baked_at, settled_at + max(0.0, rollout.bake - service.monitor))
+        duration += baked_at
+    return duration
+
+
+def _update_duration(service: Service) -> float:
+    """Estimate for how long an update counts towards ``max_in_flight``."""
+    if service.is_job or not service.desired_tasks:
+        return _WITHOUT_TASKS
+    latest = service.update_completed - service.update_started
+    if service.update == UpdateState.COMPLETED and latest >= service.monitor:
+        return latest  # a shorter one has replaced no task
+    # Swarm's default is one task at a time.
+    tasks = service.desired_tasks
+    return tasks * _REPLACING_A_TASK + (tasks - 1) * service.delay + service.monitor
 
 
 # --- simulating a plan ----------------------------------------------------------------------------

@@ -60,7 +60,8 @@ def test_plan_shows_the_changes_and_writes_nothing(lab: Lab) -> None:
     lab.secret("db", {"api": {"target": "db"}, "worker": {}})
     lab.rotate("db")
     db, api, worker = lab.name("db"), lab.name("api"), lab.name("worker")
-    create, roll, held, blank, count, unverified = lab.cli("plan", code=3).splitlines()
+    create, roll, held, blank, count, estimate, unverified = lab.cli("plan", code=3).splitlines()
+    assert estimate.startswith("That takes about ")
     expected = f"+ {db}_v1 version 1 of {lab.mount}/db, content unverified"
     assert create.split() == expected.split()
     assert roll.split() == ["~", api, "add", f"{db}_v1"]

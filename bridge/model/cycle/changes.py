@@ -103,6 +103,7 @@ class Forecast:
             Vault.
         notices: Information that requires no action.
         conditions: The current state of each secret.
+        duration: An estimate of the seconds until all listed rollouts have baked; 0 without any.
     """
 
     changes: tuple[Change, ...]
@@ -112,6 +113,7 @@ class Forecast:
     waiting: tuple[Condition, ...]
     notices: tuple[Hold, ...]
     conditions: tuple[Condition, ...]
+    duration: float = 0.0
 
     @property
     def counts(self) -> Mapping[str, int]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from math import ceil
 from typing import Any
 
 from rich.console import Console
@@ -32,6 +33,10 @@ from bridge.report.terminal.rows import (
 
 MANY = 20
 """Maximum number of rolls that a plan lists individually; more are counted by secret and stack."""
+
+_MINUTE, _HOUR = 60.0, 3600.0
+_LONG = 5 * _MINUTE
+"""The duration from which a plan says how to shorten it."""
 
 _MARKS = {
     ChangeKind.CREATE: ("+", DONE),
@@ -86,9 +91,33 @@ def in_waves(forecast: Forecast) -> str:
     return "Each wave begins when the version is good for the one before."
 
 
+def _estimate(forecast: Forecast, max_in_flight: int) -> str:
+    """Return a sentence on how long the rollouts take; empty if there are none."""
+    if not forecast.duration:
+        return ""
+    sentence = f"That takes about {_rounded(forecast.duration)}, including the bake"
+    is_queued = forecast.counts["roll"] > max_in_flight
+    if is_queued and forecast.duration >= _LONG:
+        sentence += "; a higher `rollout.max_in_flight` shortens it"
+    return f"{sentence}."
+
+
+def _rounded(seconds: float) -> str:
+    if seconds < 2 * _MINUTE:
+        return f"{ceil(seconds / 5) * 5} s"
+    if seconds < 2 * _HOUR:
+        return f"{seconds / _MINUTE:.0f} min"
+    return f"{seconds / _HOUR:.1f} h"
+
+
 def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
     """Return the lines below the counts."""
-    lines = (in_waves(forecast), in_turn(forecast, max_in_flight), unverified(forecast))
+    lines = (
+        in_waves(forecast),
+        in_turn(forecast, max_in_flight),
+        _estimate(forecast, max_in_flight),
+        unverified(forecast),
+    )
     return [line for line in lines if line]
 
 
@@ -312,6 +341,7 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
         + [_cause_json(c.name, "", c) for c in forecast.waiting if c.state == State.ROLLING],
         "failed": [_cause_json(secret, s.name, s) for secret, s in forecast.failed],
         "counts": dict(forecast.counts),
+        "estimated_seconds": ceil(forecast.duration),
     }
 
 

@@ -19,6 +19,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
+from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.documents import RoleDocument, StaticDocument, StaticRole, Unreadable
 from bridge.model.versions.labels import GOOD, SHAPE
 from bridge.report.status.exits import exit_code
@@ -60,6 +61,45 @@ def _lines(forecast: Forecast) -> list[str]:
 
 def _api() -> World:
     return world_of(document(2), [secret_of(1, labels={GOOD: BORN})], [service_of("api", "db_v1")])
+
+
+def _duration(count: int, rollout: Rollout, **service: Any) -> float:
+    names = [f"s{number}" for number in range(count)]
+    services = [service_of(name, "db_v1", monitor=5.0, **service) for name in names]
+    world = world_of(document(2), [secret_of(1, labels={GOOD: BORN})], services)
+    return _forecast(desired_of(*names, rollout=rollout), world).duration
+
+
+@pytest.mark.parametrize(
+    ("rollout", "seconds"),
+    [
+        (Rollout(bake=30.0), 100 * 7 + 25),
+        (Rollout(bake=30.0, max_in_flight=10), 10 * 7 + 25),
+        (Rollout(bake=30.0, part_in_flight=0.5), 2 * 7 + 25),
+        (Rollout(bake=30.0, max_in_flight=500), 7 + 25),
+        (Rollout(bake=30.0, max_in_flight=500, waves=(("s0",),)), 2 * (7 + 25)),
+        (Rollout(bake=0.0), 100 * 7),
+    ],
+)
+def test_the_duration_follows_the_places_the_waves_and_the_bake(
+    rollout: Rollout, seconds: float
+) -> None:
+    assert _duration(100, rollout) == seconds
+
+
+@pytest.mark.parametrize(
+    ("service", "seconds"),
+    [
+        ({"desired_tasks": 3, "delay": 10.0}, 3 * 2 + 2 * 10 + 5),
+        ({"desired_tasks": 0}, 1),
+        ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 190.0}, 90),
+        ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 101.0}, 7),
+    ],
+)
+def test_an_update_takes_as_long_as_the_latest_or_is_guessed(
+    service: dict[str, Any], seconds: float
+) -> None:
+    assert _duration(1, Rollout(bake=0.0), **service) == seconds
 
 
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:

@@ -13,7 +13,7 @@ from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.report.status.plan import plan_markdown, print_plan
+from bridge.report.status.plan import plan_json, plan_markdown, print_plan
 from tests.support.builders import (
     BORN,
     NOW,
@@ -87,6 +87,15 @@ def test_three_hundred_services_are_summed_up_by_move_and_stack() -> None:
     assert "| ~ | `300 services` | db_v1 -> db_v2 (shop 300) | NewVersion |" in plan_markdown(
         planned[1], max_in_flight=1
     )
+
+
+def test_every_form_of_a_long_plan_has_the_estimate_and_its_remedy() -> None:
+    plan, forecast = _planned(*(f"s{n}" for n in range(300)))
+    assert plan_json(plan, forecast)["estimated_seconds"] == 901
+    for text in (_text((plan, forecast)), plan_markdown(forecast, max_in_flight=1)):
+        assert "15 min" in text
+        assert "rollout.max_in_flight" in text
+    assert "rollout.max_in_flight" not in _text(_planned("api", "worker"))
 
 
 def test_plan_without_changes_is_one_line() -> None:
