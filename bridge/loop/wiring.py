@@ -52,6 +52,7 @@ class Wiring:
         self.work = work
         self.vault = vault or Vault(settings.vault)
         self.vault.heed(work)
+        self.vault.is_urgent = True  # no cycle waits behind polls, or behind writes of the status
         self._owns_vault = vault is None
         self.swarm = swarm or Swarm(settings.docker, work)
         renewal = self.cancellation.also(lambda: self.lease.lapsed, hasty=True)

@@ -107,6 +107,7 @@ class VaultWatcher:
         self._failing: set[Source] = set()  # the first source of each unit whose last read failed
         self._stale: set[Source] = set()  # callers wait until these are read after _fresh_from
         self._fresh_from = 0.0
+        self._confirming: frozenset[Source] = frozenset()  # an update waits for these
 
         # The trigger.
         self._questions = trigger.Questions(desired)
@@ -204,7 +205,10 @@ class VaultWatcher:
         """Read these sources now, and wait for them unless Vault is down. Raises ``Cancelled``."""
         with self._changed:
             if self._threads_running:
+                self._confirming = frozenset(sources)
+                self._schedule.want(sources, -1.0)  # the earliest due time goes first
                 self._await_answers(sources, timeout)
+                self._confirming = frozenset()
                 return
             self._schedule.want(sources, self._clock.boot())
         self.catch_up()
@@ -371,6 +375,7 @@ class VaultWatcher:
     def _poll(self, finished: threading.Event, delay: float) -> None:
         vault = self._session_for_thread()
         while unit := self._next_unit(finished, delay):
+            vault.is_urgent = not self._confirming.isdisjoint(unit)
             try:
                 self._ask(vault, unit)
             except Cancelled:

@@ -88,7 +88,9 @@ class BackgroundWrites:
         """The session for the next write. A slow write keeps it, and the next gets a new one."""
         if self._wake is None:
             return self._vault
-        self._idle = self._idle or self._vault.beside(self._cancellation)
+        if self._idle is None:
+            self._idle = self._vault.beside(self._cancellation)
+            self._idle.is_urgent = True  # it writes for a cycle
         return self._idle
 
     def run(

@@ -94,6 +94,15 @@ class Vault:
         self._limit.retries = value
 
     @property
+    def is_urgent(self) -> bool:
+        """Whether this session's requests go before those of the sessions beside it."""
+        return self._http.is_urgent
+
+    @is_urgent.setter
+    def is_urgent(self, value: bool) -> None:
+        self._http.is_urgent = value
+
+    @property
     def session(self) -> Session:
         """Raw requests with this session's token."""
         return self._session

@@ -57,6 +57,9 @@ CATCH_UP = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 QUOTA_TIMEOUT = 65.0
 """Seconds for which a command waits while a quota refuses a mount; it outlasts one of a minute."""
 
+HEAD_START = 0.25
+"""Seconds by which an urgent request may go before its slot, and so delay the others."""
+
 FORCED_TOKEN = (
     "the proxy or agent replaces every token with its own; set"  # noqa: S105 - a message
     ' `use_auto_auth_token = true` there instead of "force"'
@@ -78,6 +81,9 @@ class _WrongPrefix(VaultUnreachable):
 
 class RateLimit:
     """Spaces the requests of all connections to one Vault, and holds their shared state.
+
+    Each request takes the next of evenly spaced slots. An urgent one does not wait for its slot, so
+    it passes the polls that wait for theirs. Even so, no second has more than ``max_rps`` requests.
 
     Args:
         retries: Whether a request that meets a 429 is repeated, and later ones are slowed down.
@@ -104,16 +110,34 @@ class RateLimit:
         self.proxied = False
         self.prefix_works = False
         self._next_slot = 0.0
+        self._most_in_window = max(1, int(max_rps))
+        self._window = self._most_in_window / max_rps
+        self._sent_in_window: deque[float] = deque()
         self._lock = threading.Lock()
 
-    def turn(self) -> float:
+    def turn(self, *, urgent: bool = False) -> float:
         """Reserve the next request slot and return the seconds to wait for it."""
         with self._lock:
             now = self.clock()
             slot = max(now, self._next_slot)
             self._throttle.sent(slot)
-            self._next_slot = slot + max(self._gap, self._throttle.gap(slot))
+            quota_gap = self._throttle.gap(slot)
+            self._next_slot = slot + max(self._gap, quota_gap)
+        if urgent and quota_gap <= self._gap and not self._refused_since:
+            return max(0.0, slot - now - HEAD_START)
         return slot - now
+
+    def room_in_window(self) -> float:
+        """Count a request whose turn has come; return the seconds until ``max_rps`` allows it."""
+        with self._lock:
+            now = send_at = self.clock()
+            sent = self._sent_in_window
+            while sent and sent[0] + self._window <= now:
+                sent.popleft()
+            if len(sent) == self._most_in_window:
+                send_at = sent.popleft() + self._window
+            sent.append(send_at)
+        return send_at - now
 
     def slow_down(self, api_path: str, retry_after: float) -> bool:
         """Delay the next slots after a 429; return whether to repeat the request."""
@@ -181,6 +205,7 @@ class Http:
 
     Attributes:
         cancellation: Interrupts pauses and waiting for an answer.
+        is_urgent: Whether its requests go before those of other connections.
     """
 
     def __init__(self, settings: VaultSettings, limit: RateLimit) -> None:
@@ -190,6 +215,7 @@ class Http:
         self._client: RawAdapter | None = None
         self._last_used = 0.0
         self.cancellation = Cancellation()
+        self.is_urgent = False
 
     def close(self) -> None:
         """Close the connections; the next request opens new ones."""
@@ -354,8 +380,9 @@ class Http:
         write: bool = False,
     ) -> requests.Response:
         """Wait for a slot below ``max_rps``, then send a request; both can be cancelled."""
-        pause = self._limit.turn()
-        if pause > 0:
+        if pause := self._limit.turn(urgent=self.is_urgent):
+            self.cancellation.sleep(pause)
+        if pause := self._limit.room_in_window():
             self.cancellation.sleep(pause)
         timeout = (TIMEOUT[0], self._settings.write_timeout) if write else TIMEOUT
         headers["X-Vault-Bridge-Nonce"] = os.urandom(12).hex()  # defeats a proxy's cache

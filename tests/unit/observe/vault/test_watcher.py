@@ -39,6 +39,16 @@ class _Vault:
         self.let_through = threading.Event()
         self.let_through.set()
         self.sessions = 0
+        self.urgent: list[KvPath] = []
+        self._session = threading.local()
+
+    @property
+    def is_urgent(self) -> bool:
+        return getattr(self._session, "is_urgent", False)
+
+    @is_urgent.setter
+    def is_urgent(self, value: bool) -> None:
+        self._session.is_urgent = value
 
     @property
     def kv(self) -> _Vault:
@@ -57,6 +67,8 @@ class _Vault:
     def metadata(self, path: KvPath, *, patient: bool = True) -> dict[str, Any]:
         del patient
         self.asked.put(path.path)
+        if self.is_urgent:
+            self.urgent.append(path)
         error, document = self.error, self.document()
         assert self.let_through.wait(PATIENCE)
         if error:
@@ -123,6 +135,15 @@ def test_first_read_is_awaited_and_complete(scene: _Scene) -> None:
     assert {path.path for path in PATHS} == {str(s).rpartition("/")[2] for s in view.paths}
     assert all(isinstance(answer, KvDocument) for answer in view.paths.values())
     assert scene.watcher.due is None
+
+
+def test_only_the_read_that_an_update_waits_for_is_urgent(scene: _Scene) -> None:
+    scene.go_on()
+    scene.watcher.told(PATIENCE)
+    assert scene.vault.urgent == []
+    scene.watcher.read_again([PATHS[1]], PATIENCE)
+    scene.watcher.told(PATIENCE)
+    assert scene.vault.urgent == [PATHS[1]]
 
 
 def test_cycle_continues_during_a_slow_read(scene: _Scene) -> None:
