@@ -12,12 +12,14 @@ from bridge.decide.remember import remember
 from bridge.decide.resolve import Asked
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
 from bridge.decide.reuse.planner import Planner
+from bridge.decide.reuse.results import SecretResult
 from bridge.decide.services.progress import on_trial
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, only_mirrors, without_postponed
 from bridge.model.cycle.world import World
 from bridge.model.swarm.by_version import by_version
+from bridge.model.swarm.links import Group
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.observe.swarm.by_group import DerivedView
@@ -26,7 +28,8 @@ from bridge.observe.swarm.cache import WHOLE
 Fail = Callable[[Exception], None]
 
 REUSED: Counter[str] = Counter()
-"""How many plans had the results of ``all``, ``some`` or ``none`` of their secrets reused."""
+"""How many plans had the results of ``all``, ``some`` or ``none`` of their secrets reused, and how
+many decisions about some services of a secret were kept (``shared``) or not (``disturbed``)."""
 
 
 class CheckedPlanner(Planner):
@@ -35,13 +38,14 @@ class CheckedPlanner(Planner):
     def __init__(self, fail: Fail) -> None:
         super().__init__()
         self._fail = fail
-        self._took_a_shortcut = False
+        self._took_a_shortcut = self._left_services_out = False
 
     def decide(
         self, resolved: Asked, world: World, memory: Memory, now: float, *, postpones: bool = False
     ) -> Plan:
+        self._left_services_out = False
         plan = super().decide(resolved, world, memory, now, postpones=postpones)
-        is_part = self.decided < len(resolved.desired.secrets)
+        is_part = self.decided < len(resolved.desired.secrets) or self._left_services_out
         self._took_a_shortcut = is_part
         REUSED["none" if not is_part else "some" if self.decided else "all"] += 1
         if is_part:
@@ -61,11 +65,19 @@ class CheckedPlanner(Planner):
             self._holds_until_its_deadline(resolved, world, result, now)
         return result
 
+    def _complete_shared(self, results: dict[str, SecretResult], group: Group) -> list[str]:
+        disturbed = super()._complete_shared(results, group)
+        if group.shared_secrets:
+            REUSED["disturbed" if disturbed else "shared"] += 1
+            self._left_services_out = True
+        return disturbed
+
     def _holds_until_its_deadline(
         self, resolved: Asked, world: World, memory: Memory, now: float
     ) -> None:
         """Check the plan that would be reused at the last moment, if nothing changed until then."""
-        deadline = min((result.valid_until for result in self._results.values()), default=now)
+        results = (*self._results.values(), *self._times.values())
+        deadline = min((result.valid_until for result in results), default=now)
         later = min(deadline - 0.001, now + WHOLE)
         if self._inputs is None or later <= now:
             return

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import replace
+from typing import ClassVar
 from unittest.mock import patch
 
 import pytest
@@ -41,10 +42,12 @@ SECRETS = {
 NAMES = list(SECRETS)
 PATHS = sorted({path for path, _ in SECRETS.values()})
 SERVICES = sorted({service for _, services in SECRETS.values() for service in services})
+SHARED = {"ca": ("ca", SERVICES), "token": ("token", ["a", "c", "d", "f"])}
+"""Further secrets, which link the groups."""
 
 
 class ManyGroups(Stack):
-    """Eight services in six groups.
+    """Eight services in six groups, which may share further secrets.
 
     Attributes:
         hears: Whether events reach the bridge.
@@ -52,6 +55,7 @@ class ManyGroups(Stack):
     """
 
     left_out = ("deployed_in_a_loop",)
+    shared: ClassVar[dict[str, tuple[str, list[str]]]] = {}
 
     @step(
         in_flight=(1, 1, 2),
@@ -65,9 +69,11 @@ class ManyGroups(Stack):
         self.hears, self.read_takes, self.values = True, read_takes, 0
         self.projector = Projector()
         self.ids = {name: self.swarm.deploy(name, 1, "rollback") for name in SERVICES}
+        for path, _ in self.shared.values():
+            self.rotated(path)
         secrets = (
             wanted(name, *services, path=KvPath("", "kv", path), file=FileFields(name))
-            for name, (path, services) in SECRETS.items()
+            for name, (path, services) in (SECRETS | self.shared).items()
         )
         rollout = Rollout(max_in_flight=in_flight, bake=2.0, timeout=10.0, waves=waves)
         self.desired = Desired(
@@ -228,6 +234,34 @@ class ManyGroups(Stack):
         self.seconds_pass(int(WHOLE) + 1)
         self.hears = True
         self.cycles_come_to_rest()
+
+
+class SharedSecrets(ManyGroups):
+    """The same groups, linked by secrets that seldom change."""
+
+    shared = SHARED
+
+    @step(path=list(SHARED), kind=["good"] * 4 + [POISON, LATE])
+    def a_shared_one_is_rotated(self, path, kind="good"):
+        self.rotated(path, kind)
+        self.time_passes(12)
+
+    @step(path=PATHS, kind=["good"] * 4 + [POISON, LATE])
+    def one_is_rolled_out(self, path, kind="good"):
+        self.rotated(path, kind)
+        self.time_passes(5)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_random_examples_with_shared_secrets(seed):
+    before = REUSED["shared"]
+    run(SharedSecrets, seed, steps=25)
+    assert REUSED["shared"] > before
+
+
+@in_batches
+def test_many_random_examples_with_shared_secrets(batch):
+    run_batch(SharedSecrets, batch, examples=120, steps=40)
 
 
 @pytest.mark.parametrize("seed", range(3))

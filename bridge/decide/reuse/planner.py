@@ -8,7 +8,7 @@ that versions are mirrored last, as ``apply`` does anyway.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import filterfalse
 from math import inf
@@ -19,7 +19,15 @@ from bridge.decide.cycle import Decided, decide_in_steps
 from bridge.decide.remember import remember
 from bridge.decide.resolve import Asked
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
-from bridge.decide.reuse.results import SecretResult, concerns_whole_swarm, results_of
+from bridge.decide.reuse.results import (
+    SecretResult,
+    ServiceTimes,
+    completed,
+    concerns_whole_swarm,
+    results_of,
+    service_times,
+)
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, concerns
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory, Outcome
@@ -55,6 +63,7 @@ class Planner:
         self._is_reusable = False
         self._plan = Plan(chains=(), holds=(), conditions=())
         self._results: dict[str, SecretResult] = {}
+        self._times: dict[str, ServiceTimes] = {}
         self._rollouts: dict[str, RolloutStatus] = {}
         self._queue: dict[str, _Place] = {}
         self._positions: dict[str, int] = {}
@@ -101,13 +110,13 @@ class Planner:
         outcomes = tuple(outcomes)
         if not (keys or outcomes):
             return memory
-        group = self._links.group_of(keys)
+        group = self._group_of(keys)
         part, part_world = _part_of(resolved, world, group)
         return _with_others(remember(part, memory, part_world, outcomes, now), memory, group)
 
     def basis_of(self, chains: Iterable[Chain]) -> set[str]:
         """Return the ids of the services and Docker secrets from which chains were decided."""
-        return self._links.group_of(_keys_of(chains)).ids
+        return self._group_of(_keys_of(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
 
@@ -127,6 +136,9 @@ class Planner:
         for name, result in self._results.items():
             if result.valid_until <= now or (result.postponed and not postpones):
                 yield secret_key(name)
+        for name, times in self._times.items():
+            if times.valid_until <= now:
+                yield service_key(name)
         yield from map(secret_key, (*swarm.wishes, *swarm.fields, *swarm.refusals))
         yield from (secret_key(hold.secret) for hold in inputs.unmet)
         for backoff in inputs.memory.backoffs.values():
@@ -137,6 +149,24 @@ class Planner:
             missing = (h for h in self._plan.holds if h.reason == Reason.SERVICE_MISSING)
             yield from (secret_key(hold.secret) for hold in missing)
 
+    def _group_of(self, keys: Iterable[Key]) -> Group:
+        return self._links.group_of(keys, self._is_at_rest)
+
+    def _is_at_rest(self, secret: str) -> bool:
+        return secret in self._results and self._results[secret].is_at_rest
+
+    def _with_running_users(self, group: Group) -> Group:
+        """Add a service that runs each shared secret, since those of the group may not."""
+        own = group.services
+        running = set()
+        for secret in group.shared_secrets:
+            condition = self._results[secret].condition
+            for service in condition.services if condition else ():
+                if service.tasks and service.tasks[0] and service.name not in own:
+                    running.add(service.name)
+                    break
+        return group | self._group_of(map(service_key, running)) if running else group
+
     def _with_next_in_turn(self, group: Group, inputs: Context) -> Group:
         """Add one more waiting service than there are places, so all later ones go on waiting."""
         changed = group.services
@@ -144,13 +174,13 @@ class Planner:
         first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, places)
         if not first:
             return group
-        others = self._links.group_of(service_key(name) for *_, name in first)
-        return Group(group.keys | others.keys)
+        return group | self._group_of(service_key(name) for *_, name in first)
 
     # --- deciding ---------------------------------------------------------------------------------
 
     def _decide_all(self, resolved: Asked, inputs: Context) -> None:
         self._results.clear()
+        self._times.clear()
         self._rollouts.clear()
         self._queue.clear()
         self._unremembered = None
@@ -164,32 +194,49 @@ class Planner:
         if not keys:
             self.decided = 0
             return
-        group = self._with_next_in_turn(self._links.group_of(keys), inputs)
+        group = self._with_running_users(self._with_next_in_turn(self._group_of(keys), inputs))
         decided = _decide_part(resolved, inputs, group)
         if decided.credentials.frozen:
             # Half of these secrets are missing in Vault. If fewer than half of a larger group are,
             # that is true of all secrets too.
             sample = resolved.desired.secrets[: _SAMPLE * len(decided.versions.targets)]
-            group = self._links.group_of((*group.keys, *(secret_key(s.name) for s in sample)))
+            group = self._group_of((*group.keys, *(secret_key(s.name) for s in sample)))
             decided = _decide_part(resolved, inputs, group)
         if concerns_whole_swarm(decided):
             self._decide_all(resolved, inputs)
             return
 
+        results = results_of(decided)
+        if disturbed := self._complete_shared(results, group):
+            self._decide_group(keys.union(map(secret_key, disturbed)), resolved, inputs)
+            return
+
         for name in group.secrets:
             self._results.pop(name, None)
         for name in group.services:
+            self._times.pop(name, None)
             self._rollouts.pop(name, None)
             self._queue.pop(name, None)
         reused = list(self._results.values())
-        self._keep(decided, results_of(decided))
+        self._keep(decided, results)
         if self._unremembered is not None:
             self._unremembered |= group.keys
         self.decided = len(decided.versions.targets)
         self._plan = self._joined(decided.plan, reused, inputs)
 
+    def _complete_shared(self, results: dict[str, SecretResult], group: Group) -> list[str]:
+        """Complete the results of the shared secrets; name those that are no longer at rest."""
+        disturbed = []
+        for name in group.shared_secrets:
+            if result := completed(results[name], self._results[name], group.services):
+                results[name] = result
+            else:
+                disturbed.append(name)
+        return disturbed
+
     def _keep(self, decided: Decided, results: dict[str, SecretResult]) -> None:
         self._results.update(results)
+        self._times.update(service_times(decided))
         self._rollouts.update(decided.plan.rollouts)
         for users in decided.services.users.values():
             for rollout in users:
@@ -204,7 +251,7 @@ class Planner:
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
         reports = _reports_of((*configured, *results.values()))
-        plan = _with_reused(plan, reused)
+        plan = _with_reused(plan, reused, self._times.values())
         return replace(
             plan,
             chains=(*filterfalse(only_mirrors, plan.chains), *reports.chains),
@@ -235,10 +282,13 @@ def _reports_of(results: Iterable[SecretResult]) -> Plan:
     )
 
 
-def _with_reused(plan: Plan, reused: Iterable[SecretResult]) -> Plan:
+def _with_reused(
+    plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceTimes]
+) -> Plan:
     """Return a plan with the postponed chains, the deadlines and the states of further secrets."""
     chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
-    moving, wake_at = plan.moving, plan.wake_at or inf
+    moving = plan.moving
+    wake_at = min([plan.wake_at or inf, *(times.wake_at for times in services)])
     for result in reused:
         chains += result.postponed
         unconfirmed |= result.unconfirmed
@@ -261,9 +311,17 @@ def _decide_part(resolved: Asked, inputs: Context, group: Group) -> Decided:
 
 def _part_of(resolved: Asked, world: World, group: Group) -> tuple[Asked, World]:
     names = group.secrets
-    secrets = tuple([secret for secret in resolved.desired.secrets if secret.name in names])
-    part = replace(resolved, desired=replace(resolved.desired, secrets=secrets))
+    secrets = [secret for secret in resolved.desired.secrets if secret.name in names]
+    if shared := group.shared_secrets:
+        services = group.services
+        secrets = [_listing(s, services) if s.name in shared else s for s in secrets]
+    part = replace(resolved, desired=replace(resolved.desired, secrets=tuple(secrets)))
     return part, replace(world, swarm=group.view_of(world.swarm))
+
+
+def _listing(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
+    """Return a secret that lists only those of its services that are given."""
+    return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
 
 
 def _keys_of(chains: Iterable[Chain]) -> Iterator[Key]:

@@ -1,10 +1,10 @@
-"""Splits a decision by secret, and says for how long each part stays true without a change."""
+"""Splits a decision by secret and service, and says for how long each part stays true."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
@@ -15,7 +15,7 @@ from bridge.decide.services.progress import on_trial
 from bridge.decide.versions.overdue import age_of
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain, concerns
-from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
@@ -43,6 +43,8 @@ class SecretResult:
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: As in ``Plan``; infinity if there is no such time.
         valid_until: The time from which it must be decided again, even without a change.
+        is_at_rest: Whether all its services have its newest version, which is good, and nothing is
+            due for it.
     """
 
     condition: Condition | None = None
@@ -54,6 +56,15 @@ class SecretResult:
     is_rolling: bool = False
     wake_at: float = inf
     valid_until: float = inf
+    is_at_rest: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceTimes:
+    """``wake_at`` and ``valid_until`` of a service, whichever secrets it has."""
+
+    wake_at: float
+    valid_until: float
 
 
 def concerns_whole_swarm(decided: Decided) -> bool:
@@ -81,11 +92,68 @@ def results_of(decided: Decided) -> dict[str, SecretResult]:
             results[name].wake_at = min(results[name].wake_at, at)
         if at >= now:
             results[name].valid_until = min(results[name].valid_until, at)
-    for name, at in _young_task_deadlines(decided):
-        results[name].valid_until = min(results[name].valid_until, at)
     for name in _unsteady_secrets(decided):
         results[name].valid_until = AT_ONCE
+    for target in decided.versions.targets:
+        result = results[target.secret.name]
+        result.is_at_rest = _is_at_rest(target, result)
     return dict(results)
+
+
+def service_times(decided: Decided) -> dict[str, ServiceTimes]:
+    """Return the times of the services that have any, by name."""
+    context, times = decided.context, {}
+    for rollout in set(_rollouts(decided)):
+        wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
+        valid_until = AT_ONCE
+        if _is_steady(rollout, context):
+            deadlines = (*rollout.wake, *_young_task_deadlines(rollout))
+            valid_until = min((at for at in deadlines if at >= context.now), default=inf)
+        if valid_until < inf:
+            times[rollout.service.name] = ServiceTimes(wake_at, valid_until)
+    return times
+
+
+def completed(
+    partial: SecretResult, earlier: SecretResult, services: Collection[str]
+) -> SecretResult | None:
+    """Return a shared secret's whole result, from a decision that saw only some of its services.
+
+    The others were at rest, and are unchanged. If these alone give the same result as all did
+    before, so do all together. Otherwise the answer is None, and all must be decided.
+    """
+    if partial.condition is None or earlier.condition is None:
+        return None
+    before = [each for each in earlier.condition.services if each.name in services]
+    if _without_progress(before) != _without_progress(partial.condition.services):
+        return None
+    # The time of the latest change may be that of another service.
+    condition = replace(
+        partial.condition, services=earlier.condition.services, changed=earlier.condition.changed
+    )
+    if replace(partial, condition=condition) != earlier:
+        return None
+    latest = {each.name: each for each in partial.condition.services}
+    if list(latest.values()) == before:
+        return earlier
+    merged = tuple([latest.get(each.name, each) for each in condition.services])
+    return replace(earlier, condition=replace(condition, services=merged))
+
+
+def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
+    """Drop the fields that the rollout of another secret changes."""
+    return [replace(service, tasks=None, phase=None) for service in services]
+
+
+def _is_at_rest(target: Target, result: SecretResult) -> bool:
+    if target.secret.leased or target.create or not target.mirrors:
+        return False
+    newest = target.mirrors[0]
+    if not newest.good or newest.quarantined:
+        return False
+    if result.holds or result.postponed or result.valid_until == AT_ONCE:
+        return False
+    return result.condition is not None and result.condition.state == State.SYNCED
 
 
 def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
@@ -124,12 +192,11 @@ def _wakeups(decided: Decided) -> Iterator[tuple[str, float]]:
     context = decided.context
     wakeups = list(decided.decision.wake_by_secret)
     wakeups += ((hold.secret, hold.until) for hold in decided.decision.holds if hold.until)
-    for name, users in decided.services.users.items():
-        wakeups += ((name, at) for rollout in users for at in rollout.wake)
     yield from wakeups
 
     # A time that names no secret, such as that of the next window, may concern any of them.
     unassigned = set(decided.decision.wake).difference(at for _, at in wakeups)
+    unassigned.difference_update(at for rollout in _rollouts(decided) for at in rollout.wake)
     for condition in decided.plan.conditions:
         yield from ((condition.name, at) for at in unassigned)
     for target in decided.versions.targets:
@@ -137,15 +204,11 @@ def _wakeups(decided: Decided) -> Iterator[tuple[str, float]]:
             yield target.secret.name, age.overdue_at
 
 
-def _young_task_deadlines(decided: Decided) -> Iterator[tuple[str, float]]:
+def _young_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
     """Yield the times at which a task stops being recent, for which the rules set no wakeup."""
-    swarm, now = decided.context.swarm, decided.context.now
-    for name, users in decided.services.users.items():
-        for rollout in users:
-            for task in swarm.tasks_by_service.get(rollout.service.id, ()):
-                for start in (task.created, task.seen):
-                    ends = (start + RECOVERED, start + LATELY)
-                    yield from ((name, at) for at in ends if at >= now)
+    for task in rollout.observed.tasks:
+        for start in (task.created, task.seen):
+            yield from (start + RECOVERED, start + LATELY)
 
 
 def _unsteady_secrets(decided: Decided) -> Iterator[str]:
@@ -156,8 +219,7 @@ def _unsteady_secrets(decided: Decided) -> Iterator[str]:
         # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
-        users = decided.services.users[target.secret.name]
-        if _is_unsteady_in_vault(target) or not all(_is_steady(user, context) for user in users):
+        if _is_unsteady_in_vault(target):
             yield target.secret.name
     for name, versions in context.unmapped.items():
         if any(version.leased for version in versions):

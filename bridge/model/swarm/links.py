@@ -4,12 +4,15 @@ Each service, Docker secret and configured secret has keys: its own id and names
 mentions. Objects that share a key are linked. No rule looks beyond the objects that are linked to
 its subject, directly or through others, so each such group can be judged by itself.
 ``docs/design/cost.md`` lists the exceptions.
+
+A secret that all services take would make them one group. While it is at rest, a group may include
+it without its other services. The group's user must then expect a partial result for that secret.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
@@ -25,6 +28,12 @@ Key = Hashable
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")
+
+AtRest = Callable[[str], bool]
+"""Says by a secret's name whether a group may include it without its other services."""
+
+MANY_SERVICES = 3
+"""Fewest services of a secret for which it is worth leaving some out."""
 
 _SECRET, _SERVICE = "secret", "service"
 _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
@@ -60,38 +69,57 @@ def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Linked objects, given by their keys, which include those of objects that were removed."""
+    """Linked objects, given by their keys, which include those of objects that were removed.
+
+    Attributes:
+        shared: The keys of further secrets of its services, whose other services are left out.
+    """
 
     keys: frozenset[Key]
+    shared: frozenset[Key] = frozenset()
+
+    def __or__(self, other: Group) -> Group:
+        keys = self.keys | other.keys
+        return Group(keys, (self.shared | other.shared) - keys)
 
     @property
     def ids(self) -> set[str]:
         """Ids of the services, Docker secrets and lost tasks."""
-        return {key for key in self.keys if isinstance(key, str)}
+        return {key for key in self.keys | self.shared if isinstance(key, str)}
 
     @property
     def secrets(self) -> set[str]:
         """Names of the secrets, configured or not."""
-        return self._names(_SECRET)
+        return _names(_SECRET, self.keys | self.shared)
+
+    @property
+    def shared_secrets(self) -> set[str]:
+        """Names of the secrets that have further services."""
+        return _names(_SECRET, self.shared)
 
     @property
     def services(self) -> set[str]:
         """Names of the services, existing or not."""
-        return self._names(_SERVICE)
-
-    def _names(self, kind: str) -> set[str]:
-        return {key[1] for key in self.keys if isinstance(key, tuple) and key[0] == kind}
+        return _names(_SERVICE, self.keys)
 
     def view_of(self, swarm: SwarmView) -> SwarmView:
         """Return a view with only the group's services, tasks and Docker secrets."""
-        ids = self.ids
+        ids, unclear = self.ids, swarm.unclear
+        if self.shared_secrets:
+            # Their labels name the services that are left out, which must not seem to be removed.
+            unclear |= swarm.service_by_id.keys() - ids
         return replace(
             swarm,
+            unclear=frozenset(unclear),
             secrets=tuple([secret for secret in swarm.secrets if secret.id in ids]),
             services=tuple([service for service in swarm.services if service.id in ids]),
             tasks=tuple([task for task in swarm.tasks if task.service_id in ids]),
             part_of=swarm,
         )
+
+
+def _names(kind: str, keys: Iterable[Key]) -> set[str]:
+    return {key[1] for key in keys if isinstance(key, tuple) and key[0] == kind}
 
 
 class _Node(NamedTuple):
@@ -100,12 +128,21 @@ class _Node(NamedTuple):
     Attributes:
         keys: The first one is the object's own.
         is_managed: Whether it is a configured secret, or a Docker secret with a bridge's labels.
+        services: For a secret: the keys of the services that it mentions.
         mounts: For a service: ids of the Docker secrets that its specs and tasks refer to.
+        needs: Those of the ``mounts`` that not only finished tasks refer to.
     """
 
     keys: tuple[Key, ...]
     is_managed: bool = False
+    is_service: bool = False
+    services: tuple[Key, ...] = ()
     mounts: tuple[str, ...] = ()
+    needs: tuple[str, ...] = ()
+
+    @property
+    def links(self) -> tuple[Key, ...]:
+        return (*self.keys, *self.services, *self.mounts)
 
 
 class Links:
@@ -151,10 +188,14 @@ class Links:
                 changed |= self._put(key, _configured_node(secret) if secret else None)
         return changed
 
-    def group_of(self, keys: Iterable[Key]) -> Group:
-        """Return all objects that are linked to any of the keys."""
+    def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> Group:
+        """Return all objects that are linked to any of the keys.
+
+        Args:
+            at_rest: Asked about each secret of many services to which only a service leads.
+        """
         followed: set[Key] = set()
-        foreign: set[str] = set()
+        shared: set[Key] = set()
         pending = list(keys)
         while pending:
             key = pending.pop()
@@ -162,20 +203,57 @@ class Links:
                 continue
             followed.add(key)
             for node in self._holders.get(key, ()):
-                pending += node.keys
-                for secret_id in node.mounts:
-                    if self._concerns_a_bridge(secret_id):
-                        pending.append(secret_id)
+                if node.is_service:
+                    pending += node.keys
+                    of_service: Iterable[Key] = node.mounts
+                elif key in node.keys:
+                    pending += (*node.keys, *node.services)
+                    continue
+                else:
+                    of_service = node.keys[:1]  # the secret mentions the service
+                for secret in of_service:
+                    if secret in followed or secret in shared:
+                        continue
+                    if unfollowed := self._shared_keys(secret, at_rest):
+                        shared |= unfollowed
                     else:
-                        # All services may share a certificate that no bridge has to do with.
-                        foreign.add(secret_id)
-        return Group(frozenset(followed | foreign))
+                        pending.append(secret)
+        return Group(frozenset(followed), frozenset(shared - followed))
+
+    def _shared_keys(self, secret: Key, at_rest: AtRest | None) -> set[Key]:
+        """Return the keys of a secret that links no services; none if it does link them."""
+        if not self._concerns_a_bridge(secret):
+            return {secret}  # all services may share a certificate that no bridge has to do with
+        if at_rest is None:
+            return set()
+        keys, users = self._up_to_services(secret)
+        names = _names(_SECRET, keys)
+        if users >= MANY_SERVICES and names and all(map(at_rest, names)):
+            return keys
+        return set()
+
+    def _up_to_services(self, secret: Key) -> tuple[set[Key], int]:
+        """Return the keys that are linked through no service, and how many services mount them."""
+        keys: set[Key] = set()
+        users: set[Key] = set()
+        pending = [secret]
+        while pending:
+            key = pending.pop()
+            if key in keys:
+                continue
+            keys.add(key)
+            for node in self._holders.get(key, ()):
+                if node.is_service:
+                    users.add(node.keys[0])
+                else:
+                    pending += node.keys
+        return keys, len(users)
 
     def everything(self) -> Group:
         """Return the group of all objects."""
         return Group(frozenset(self._holders))
 
-    def _concerns_a_bridge(self, secret_id: str) -> bool:
+    def _concerns_a_bridge(self, secret_id: Key) -> bool:
         """Return whether a managed object names a Docker secret, even one that was removed."""
         node = self._nodes.get(secret_id)
         if node and node.is_managed:
@@ -188,28 +266,36 @@ class Links:
         changed: set[Key] = {own_key}
         former = self._nodes.pop(own_key, None)
         if former:
-            changed.update(former.keys)
-            changed.update(mount for mount in former.mounts if self._concerns_a_bridge(mount))
-            for key in (*former.keys, *former.mounts):
+            changed.update(former.keys, former.services)
+            changed.update(filter(self._concerns_a_bridge, _dropped(former, node)))
+            for key in former.links:
                 holders = self._holders[key]
                 holders.remove(former)
                 if not holders:
                     del self._holders[key]
         if node:
             self._nodes[own_key] = node
-            for key in (*node.keys, *node.mounts):
+            for key in node.links:
                 self._holders.setdefault(key, []).append(node)
         return changed
+
+
+def _dropped(former: _Node, node: _Node | None) -> set[str]:
+    """Return the ids of the Docker secrets that a service no longer mounts, or no longer needs."""
+    if node is None:
+        return set(former.mounts)
+    return set(former.mounts).difference(node.mounts) | set(former.needs).difference(node.needs)
 
 
 def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _Node:
     """Return the node of a service, or of the tasks that a removed one has left."""
     keys: list[Key] = [service_id, *(task.id for task in tasks if task.lost)]
-    mounts = set[str]().union(*(task.secret_ids for task in tasks))
+    needs = set[str]().union(*(task.secret_ids for task in tasks if task.unfinished))
     if service:
         keys.append(service_key(service.name))
-        mounts.update(service.secret_ids, service.docker_ids, service.previous or ())
-    return _Node(tuple(keys), mounts=tuple(mounts))
+        needs.update(service.secret_ids, service.docker_ids, service.previous or ())
+    mounts = needs.union(*(task.secret_ids for task in tasks))
+    return _Node(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
 
 
 def _docker_secret_node(secret: DockerSecret) -> _Node:
@@ -218,16 +304,17 @@ def _docker_secret_node(secret: DockerSecret) -> _Node:
         keys.append(secret_key(secret.labels[SECRET]))
     if secret.labels.get(ALIAS_OF):
         keys.append(secret.labels[ALIAS_OF])
+    services: tuple[Key, ...] = ()
     if version := SecretVersion.read(secret):
         keys += _version_keys(version)
+        services = tuple(filter(None, version.about))
     is_managed = any(label.startswith(PREFIX) for label in secret.labels)
-    return _Node(tuple(dict.fromkeys(keys)), is_managed=is_managed)
+    return _Node(tuple(dict.fromkeys(keys)), is_managed=is_managed, services=services)
 
 
 def _version_keys(version: SecretVersion) -> Iterator[Key]:
     source = version.identity.source
     yield source  # secrets of one path declare a value unused together
-    yield from filter(None, version.about)
     yield from version.former_aliases
     yield from version.unchanged
     yield from (part.id for part in version.parts.values())
@@ -246,5 +333,5 @@ def _configured_node(secret: DesiredSecret) -> _Node:
     for name in (secret.name, *secret.known_as):
         # A name may itself end like a version: ``key_v2`` has the versions ``key_v2_v1``, ...
         keys += (docker_name_key(name), docker_name_key(f"{name}_v1"))
-    keys += (service_key(mapping.service) for mapping in secret.services)
-    return _Node(tuple(dict.fromkeys(keys)), is_managed=True)
+    services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)
+    return _Node(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))

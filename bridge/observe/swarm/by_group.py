@@ -39,9 +39,15 @@ class DerivedView:
         changed.update(read.unclear ^ before.unclear)
         if read.unread or before.unread:
             changed.update(self._links.everything().keys)  # it may refer to any of them
-        group = self._links.group_of(changed)
-        ids = group.ids
+        # A service is derived from its own secrets alone, so none that is unchanged links others.
+        group = self._links.group_of(changed, at_rest=lambda _: True)
         part = with_kinds(by_version(group.view_of(read)), rollout)
+        if in_doubt := (self.view.standing_in_files & group.shared) - part.standing_in_files:
+            group |= self._links.group_of(in_doubt)  # only their other services can tell
+            part = with_kinds(by_version(group.view_of(read)), rollout)
+        ids = group.ids
+        # A Docker secret that a service stops needing counts as changed, so it is not shared.
+        whole = ids - group.shared
 
         for object_id in ids:
             self._services.pop(object_id, None)
@@ -57,9 +63,9 @@ class DerivedView:
             read,
             services=tuple([self._services[service.id] for service in read.services]),
             tasks=tuple(tasks),
-            standing_in=(self.view.standing_in - ids) | part.standing_in,
-            standing_in_files=(self.view.standing_in_files - ids) | part.standing_in_files,
-            needed_files=(self.view.needed_files - ids) | part.needed_files,
+            standing_in=(self.view.standing_in - whole) | part.standing_in,
+            standing_in_files=(self.view.standing_in_files - whole) | part.standing_in_files,
+            needed_files=(self.view.needed_files - whole) | part.needed_files,
         )
         if view != self.view:
             versions = filter(None, map(self._versions.get, read.secret_by_id))

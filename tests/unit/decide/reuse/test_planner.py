@@ -17,19 +17,28 @@ from tests.support.builders import wanted
 
 
 class Crowd(Bench):
-    """Secrets ``s0``, ``s1``, ... with one service each, all at rest on their first version."""
+    """Secrets ``s0``, ``s1``, ... with one service each, all at rest on their first version.
 
-    def __init__(self, size, *, foreign=False, **rollout):
+    With ``shared``, all services also take the secret ``ca``, which comes last.
+    """
+
+    def __init__(self, size, *, foreign=False, shared=False, **rollout):
         super().__init__()
         self.size = size
         references = [self._foreign_reference()] if foreign else []
         self.ids = [
             self.swarm.deploy(f"web{n}", 1, "pause", secrets=references) for n in range(size)
         ]
-        secrets = (
+        secrets = [
             wanted(f"s{n}", f"web{n}", path=KvPath("", "kv", f"s{n}"), file=FileFields("db"))
             for n in range(size)
-        )
+        ]
+        if shared:
+            self.vault.write("ca", "value-1")
+            services = (f"web{n}" for n in range(size))
+            secrets.append(
+                wanted("ca", *services, path=KvPath("", "kv", "ca"), file=FileFields("ca"))
+            )
         self.desired = Desired(
             instance="default",
             secrets=tuple(secrets),
@@ -88,6 +97,53 @@ def test_one_rotation_decides_for_one_secret_even_if_all_share_a_foreign_one(for
     assert decided == 1
     assert crowd.all_are_synced()
     assert [condition.running_version for condition in crowd.plan.conditions] == [1, 1, 2, 1, 1, 1]
+
+
+def test_a_shared_secret_at_rest_brings_one_further_service_into_a_rotation():
+    crowd = Crowd(8, shared=True)
+    crowd.rotate(2)
+    decided, _ = crowd.run(20)
+    assert decided == 3  # the rotated one, the shared one, and that of the further service
+    assert crowd.all_are_synced()
+    assert crowd.plan.conditions[2].running_version == 2
+    assert len(crowd.plan.conditions[-1].services) == 8
+
+
+def test_an_update_rests_on_the_versions_of_a_shared_secret_but_not_on_its_services():
+    crowd = Crowd(8, shared=True)
+    crowd.rotate(2)
+    crowd.run(2)
+    ids = crowd.process().planner.basis_of(crowd.plan.chains)
+    assert ids.intersection(crowd.ids) == {crowd.ids[2]}
+    assert crowd.look().mirrors_of("default", "ca")[0].id in ids
+
+
+def test_the_rotation_of_a_shared_secret_reaches_all_its_services():
+    crowd = Crowd(5, shared=True)
+    crowd.vault.write("ca", "value-2")
+    crowd.cycles_come_to_rest()
+    assert {service.version for service in crowd.plan.conditions[-1].services} == {2}
+
+
+def test_a_new_user_of_a_shared_secret_has_all_its_services_decided():
+    crowd = Crowd(5, shared=True)
+    references = crowd.swarm.service(crowd.ids[0])["Spec"]["TaskTemplate"]["ContainerSpec"][
+        "Secrets"
+    ]
+    ca = [reference for reference in references if reference["SecretName"] == "ca_v1"]
+    crowd.swarm.deploy("late", 1, "pause", secrets=ca)
+    assert crowd.run(1)[0] == 6
+    assert crowd.plan.conditions[-1].services[-1].name == "late"
+
+
+def test_a_shared_secret_stops_running_with_its_last_task():
+    crowd = Crowd(3, shared=True)
+    running = []
+    for service_id in crowd.ids:
+        crowd.swarm.edit(service_id, lambda spec: spec.update(Mode={"Replicated": {"Replicas": 0}}))
+        crowd.run(4)
+        running.append(crowd.plan.conditions[-1].running_version)
+    assert running == [1, 1, None]
 
 
 def test_an_update_needs_no_full_read_and_unused_does():
