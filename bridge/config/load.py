@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -32,10 +31,11 @@ from bridge.config.secrets import (
 )
 from bridge.config.service_rules import service_rules
 from bridge.config.validation_errors import translated
-from bridge.config.vault_variables import TOKEN, VaultVariables
 from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError, Problem
-from bridge.keys.values import in_folder
+from bridge.keys.locations import in_folder
+from bridge.keys.vault_variables import TOKEN, VaultVariables
+from bridge.keys.vault_variables import vault_from_environment as vault_from_environment  # noqa: PLC0414 - released here
 from bridge.model.configuration.desired import (
     Content,
     Decode,
@@ -164,28 +164,6 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
     docker = schema.Docker.model_validate(data.get("docker") or {})
     resolve_path = partial(in_folder, Path(file).absolute().parent)
     return SwarmPart(str(instance), _docker(docker, resolve_path))
-
-
-def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
-    """Return the settings that ``vault`` or ``bao`` would use; their ``auth`` is a placeholder.
-
-    Raises:
-        ConfigError: A variable cannot be used.
-    """
-    data = {
-        "vault": {"auth": {"method": "token", "token_file": os.devnull}},
-        "docker": {"host": schema.Docker().host},
-    }
-    variables = _fill_vault(data, VaultVariables.of_operator(environ, prefer_agent=True))
-    try:
-        return _settings(schema.Document.model_validate(data), Path.cwd()).vault
-    except ValidationError as error:
-        errors = ((".".join(map(str, detail["loc"])), detail["msg"]) for detail in error.errors())
-        problems = (
-            Problem(variables.get(key, key), 0, "", message.removeprefix("Value error, "))
-            for key, message in errors
-        )
-        raise ConfigError(tuple(problems)) from None
 
 
 _BATCH_SIZE = 200

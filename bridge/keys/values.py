@@ -6,16 +6,25 @@ quotes the input.
 
 from __future__ import annotations
 
-import os
 import re
-from collections.abc import Sequence
-from pathlib import Path
 from typing import Annotated, Any
-from urllib.parse import SplitResult, urlsplit
+from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from bridge.keys.durations import UNITS, duration
+from bridge.keys.locations import (
+    HTTP,
+    http_address,
+    proxy_url,
+    server_name,
+    split_url,
+    url_error,
+    vault_address,
+    vault_path,
+)
+from bridge.keys.locations import in_folder as in_folder  # noqa: PLC0414 - released here
+from bridge.keys.locations import without_slashes as without_slashes  # noqa: PLC0414 - as above
 from bridge.keys.written import WrittenInt
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
@@ -90,34 +99,14 @@ def _instance(value: str) -> str:
     return value
 
 
-def in_folder(folder: Path, path: str | None) -> str:
-    """Resolve a path relative to a folder, expanding ``~``. An empty path stays empty."""
-    # Path.expanduser raises if the home directory does not exist.
-    return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111
-
-
-def without_slashes(value: str) -> str:
-    """Strip the outer slashes of a Vault path, since Vault lists mounts as ``secret/``."""
-    return value.strip().strip("/")
-
-
-def _vault_path(value: str) -> str:
-    path = without_slashes(value)
-    if not path or any(part in {"", ".", ".."} for part in path.split("/")):
-        raise ValueError("a path is needed as in apps/shop/db, with no `/` doubled and no `..`")
-    if not path.isprintable():
-        raise ValueError("a path has no control characters")
-    return path
-
-
 def _vault_folder(value: str) -> str:
     """Validate a folder path. ``/`` means the whole mount and becomes the empty path."""
-    return "" if value.strip() == "/" else _vault_path(value)
+    return "" if value.strip() == "/" else vault_path(value)
 
 
 def _auth_mount(value: str) -> str:
     """Accept both ``approle/``, as ``vault auth list`` shows it, and ``auth/approle``."""
-    return _vault_path(_vault_path(value).removeprefix("auth/"))
+    return vault_path(vault_path(value).removeprefix("auth/"))
 
 
 def _role(value: str) -> str:
@@ -136,94 +125,21 @@ def _policy(value: str) -> str:
     return value.lower()  # as Vault stores it
 
 
-def _url(value: str, example: str, schemes: Sequence[str], no_user_reason: str) -> SplitResult:
-    """Validate and split a server URL, which must not contain a user name.
-
-    Args:
-        example: A valid URL for the error message.
-        schemes: The allowed schemes.
-        no_user_reason: The end of the error message for a URL with a user name.
-
-    Raises:
-        ValueError: The URL is invalid.
-    """
-    try:
-        parts = urlsplit(value)
-        port_is_valid = parts.port != 0
-    except ValueError:
-        raise _url_error(example) from None
-    if parts.scheme not in schemes:
-        prefixes = " or ".join(f"{scheme}://" for scheme in schemes)
-        raise _url_error(example, f"it begins with {prefixes}")
-    if not parts.hostname or not port_is_valid:
-        raise _url_error(example)
-    if parts.username is not None:
-        raise _url_error(example, f"leave out the user before the `@`, {no_user_reason}")
-    return parts
-
-
-def _url_error(example: str, why: str = "") -> ValueError:
-    return ValueError(f"a URL is needed as in {example}" + (f": {why}" if why else ""))
-
-
-def _address(value: str) -> str:
-    address, example = value.strip().rstrip("/"), "https://vault.example.net:8200"
-    parts = _url(address, example, _HTTP, "since `vault.auth` has the login")
-    if own_path := _VAULTS_OWN_PATH.search(parts.path):
-        why = f"leave out the path from `/{own_path[1]}` on, which the bridge adds by itself"
-        raise _url_error(example, why)
-    if "?" in address or "#" in address:
-        raise _url_error(example, "leave out the `?` or `#`, and all that follows it")
-    if parts.path and not _PATH_PREFIX.fullmatch(parts.path):
-        raise _url_error(f"{example}/vault", "a path prefix has no space, `//` or `..`")
-    return address
-
-
-_VAULTS_OWN_PATH = re.compile(r"/(ui(?=/|$)|v1(?=$|/(?:sys|auth|secret)$|/[^/]+/))")
-"""A pasted URL of Vault's UI or API. A gateway's prefix such as ``/api/v1/vault`` is neither."""
-
-_PATH_PREFIX = re.compile(r"(/(?!\.\.?(/|$))[^/\s]+)+")
-
-
-def _vault_address(value: str) -> str:
-    address = value.strip()
-    if not address.startswith("unix:"):
-        return _address(value)
-    if not re.fullmatch(r"unix:///[^\0]+", address):
-        raise _url_error("unix:///run/vault/proxy.sock", "give the socket's absolute path")
-    return address
-
-
-def _proxy_url(value: str) -> str:
-    url, example = value.strip().rstrip("/"), "http://proxy.example.net:3128"
-    parts = _url(re.sub(r"//[^/?#]*@", "//", url, count=1), example, _HTTP, "")
-    if parts.path or parts.query or parts.fragment:
-        raise _url_error(example, "leave out the path, and percent-encode a password")
-    return url
-
-
-def _server_name(value: str) -> str:
-    if not re.fullmatch(r"([\w-]{1,63}\.)*[\w-]{1,63}\.?|[0-9a-fA-F:]+", value, re.ASCII):
-        raise ValueError("a host name is needed as in vault.example.net, without scheme or port")
-    return value
-
-
 def _probe_url(value: str) -> str:
-    _url(value, "https://shop.example.net/healthz", _HTTP, "since no credential is sent")
+    split_url(value, "https://shop.example.net/healthz", HTTP, "since no credential is sent")
     return value
 
 
 def _database_url(value: str) -> str:
     example = "postgresql://db.example.net:5432/shop"
-    parts = _url(value, example, _DATABASES, "whom Vault makes")
+    parts = split_url(value, example, _DATABASES, "whom Vault makes")
     if parts.query or parts.fragment:
-        raise _url_error(example, "leave out the options")
+        raise url_error(example, "leave out the options")
     if parts.hostname and "," in parts.hostname:
-        raise _url_error(example, "name one host, the one on which Vault makes the users")
+        raise url_error(example, "name one host, the one on which Vault makes the users")
     return value
 
 
-_HTTP = ("https", "http")
 _DATABASES = ("postgresql", "postgres", "mysql", "mariadb")
 
 
@@ -341,16 +257,16 @@ Name = Annotated[str, AfterValidator(_name)]
 Instance = Annotated[str, AfterValidator(_instance)]
 ServiceName = Annotated[str, AfterValidator(_service)]
 ServicePattern = Annotated[str, AfterValidator(_service_pattern)]
-VaultPath = Annotated[str, AfterValidator(_vault_path)]
+VaultPath = Annotated[str, AfterValidator(vault_path)]
 VaultFolder = Annotated[str, AfterValidator(_vault_folder)]
 AuthMount = Annotated[str, AfterValidator(_auth_mount)]
 Scheme = Annotated[str, AfterValidator(_scheme)]
 Role = Annotated[str, Field(min_length=1), AfterValidator(_role)]
 Policy = Annotated[str, AfterValidator(_policy)]
-Address = Annotated[str, AfterValidator(_address)]
-VaultAddress = Annotated[str, AfterValidator(_vault_address)]
-ProxyUrl = Annotated[str, AfterValidator(_proxy_url)]
-ServerName = Annotated[str, AfterValidator(_server_name)]
+Address = Annotated[str, AfterValidator(http_address)]
+VaultAddress = Annotated[str, AfterValidator(vault_address)]
+ProxyUrl = Annotated[str, AfterValidator(proxy_url)]
+ServerName = Annotated[str, AfterValidator(server_name)]
 DatabaseUrl = Annotated[str, AfterValidator(_database_url)]
 ProbeUrl = Annotated[str, AfterValidator(_probe_url)]
 Listen = Annotated[str, BeforeValidator(_listen)]

@@ -26,6 +26,10 @@ secrets:
 
 def imported_by(*arguments: str) -> set[str]:
     """Return the packages that a command imports in a process of its own."""
+    return {name.split(".", 1)[0] for name in _modules_of(*arguments)}
+
+
+def _modules_of(*arguments: str) -> set[str]:
     result = subprocess.run(
         [sys.executable, "-X", "importtime", "-m", "bridge", *arguments],
         capture_output=True,
@@ -37,7 +41,7 @@ def imported_by(*arguments: str) -> set[str]:
     lines = [line for line in result.stderr.splitlines() if line.startswith("import time:")]
     modules = {line.rsplit("|", 1)[1].strip() for line in lines}
     assert "click" in modules, result.stderr[-2000:]
-    return {name.split(".", 1)[0] for name in modules}
+    return modules
 
 
 @pytest.fixture
@@ -74,6 +78,12 @@ def test_init_imports_no_server_where_it_writes_a_file_only(tmp_path: Path) -> N
     imported = imported_by("-c", str(tmp_path / "new.yaml"), "init", "--address=https://vault:8200")
     assert "pydantic" in imported
     assert imported & (_SDKS | _WRITING) == set()
+
+
+def test_wait_imports_nothing_that_reads_a_configuration() -> None:
+    modules = _modules_of("wait", "secret/db")
+    assert "bridge.cli.wait.reader" in modules
+    assert modules & {"bridge.config", "bridge.sources.kind", "yaml", "docker"} == set()
 
 
 def test_plan_imports_the_sdks(config: str) -> None:

@@ -14,18 +14,18 @@ from bridge.cli.init.questions import STACK, Given, absolute, with_first_answers
 from bridge.cli.output import say
 
 if TYPE_CHECKING:
-    from bridge.config.vault_variables import VaultVariables
+    from bridge.keys.vault_variables import VaultVariables
 
 
 def _variables() -> VaultVariables:
-    from bridge.config.vault_variables import VaultVariables
+    from bridge.keys.vault_variables import VaultVariables
 
     return VaultVariables.of_operator(os.environ, prefer_agent=False)
 
 
 def filled(given: Given) -> Given:
     """Return the options with the first answers, and name the variables that have no effect."""
-    from bridge.config.vault_variables import TOKEN, ignored_proxy
+    from bridge.keys.vault_variables import TOKEN, ignored_proxy
 
     variables = _variables()
     settings = variables.settings

@@ -11,9 +11,13 @@ from pathlib import Path
 import click
 
 from bridge.cli.output import say
-from bridge.config.load import vault_from_environment
-from bridge.config.vault_variables import VaultVariables, has_bao_token, ignored_proxy
 from bridge.errors import LoginRefused, VaultUnreachable
+from bridge.keys.vault_variables import (
+    VaultVariables,
+    has_bao_token,
+    ignored_proxy,
+    vault_from_environment,
+)
 from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
 
@@ -40,6 +44,7 @@ def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
     except _NoToken as error:
         # Any address may be that of an agent or a proxy with `use_auto_auth_token`.
         vault, no_token = Vault.without_token(settings), error
+    vault.is_urgent = True  # its first few requests need not be spaced
     try:
         yield vault
     except LoginRefused as error:

@@ -37,7 +37,7 @@ from bridge.report.vault_status.verdict import (
 )
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents, Stored
-from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.metadata import read_document
 from bridge.sources.kv.source import KvPath
 
 _SEE_LIST = "check the path: `vault-bridge list` shows those that are mirrored"

@@ -14,7 +14,7 @@ from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import logger, where
 from bridge.servers.vault import Vault
-from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.metadata import read_document
 
 PERIOD = 2.0
 """Seconds between two reads."""

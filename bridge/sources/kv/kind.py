@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from sys import intern
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from bridge.errors import Exit, VaultError, VaultRefused
@@ -12,22 +11,18 @@ from bridge.keys.values import Role, VaultFolder, VaultPath
 from bridge.model.configuration.desired import Desired, KvLease, Tree
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, to_grant
-from bridge.model.text.times import instant
 from bridge.model.vault.folder import Apart, Folder, Unit
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
-from bridge.model.versions.documents import Document, KvDocument, KvVersion, PathList
-from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import Kind, Together, keys_of
+from bridge.sources.kv.metadata import read_document as read_document  # noqa: PLC0414 - released
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import Mistakes, mapping, of_template
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
-
-
-_NANO = 1_000_000_000
 
 
 class KvLeaseSection(Model):
@@ -215,41 +210,6 @@ def check_read(vault: Vault, source: Source, rule: Rule, where: str) -> Iterator
     if not rule.is_granted_by(capabilities):
         message = f"the bridge's token sees the versions of {source} and may not read them"
         yield Finding(Level.ERROR, where, message + to_grant(rule), Exit.HELD)
-
-
-def read_document(raw: Mapping[str, Any]) -> KvDocument:
-    """Parse Vault's metadata document; unknown fields are ignored.
-
-    Raises:
-        ValueError: A timestamp is invalid. Checking here keeps the error out of later decisions.
-    """
-    current, custom = str(raw["current_version"]), raw.get("custom_metadata")
-    author = custom.get("created_by") if isinstance(custom, Mapping) else None
-    declared = (("declared", author),) if isinstance(author, str) else ()
-    versions = {
-        int(number): KvVersion(
-            intern(version["created_time"]),  # labels and other paths repeat this string
-            instant(version["deletion_time"]) / _NANO if version.get("deletion_time") else None,
-            bool(version.get("destroyed")),
-            _created_by(version) + (declared if str(number) == current else ()),
-        )
-        for number, version in (raw.get("versions") or {}).items()
-    }
-    for created in (raw["created_time"], *(version.created for version in versions.values())):
-        instant(created)
-    return KvDocument(intern(raw["created_time"]), int(current), versions, _annotations(custom))
-
-
-def _annotations(custom: object) -> tuple[tuple[str, str], ...]:
-    pairs = custom.items() if isinstance(custom, Mapping) else ()
-    return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
-
-
-def _created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
-    """Return who wrote a version, if Vault reports it."""
-    author = version.get("created_by")
-    pairs = author.items() if isinstance(author, Mapping) else ()
-    return tuple(sorted((str(key), text) for key, text in pairs if isinstance(text, str) and text))
 
 
 class KvTreeSection(Model):

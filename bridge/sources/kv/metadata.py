@@ -1,0 +1,48 @@
+"""Parses the metadata of a KV v2 path."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from sys import intern
+from typing import Any
+
+from bridge.model.text.times import instant
+from bridge.model.versions.documents import KvDocument, KvVersion
+from bridge.model.versions.labels import PREFIX
+
+_NANO = 1_000_000_000
+
+
+def read_document(raw: Mapping[str, Any]) -> KvDocument:
+    """Parse Vault's metadata document; unknown fields are ignored.
+
+    Raises:
+        ValueError: A timestamp is invalid. Checking here keeps the error out of later decisions.
+    """
+    current, custom = str(raw["current_version"]), raw.get("custom_metadata")
+    author = custom.get("created_by") if isinstance(custom, Mapping) else None
+    declared = (("declared", author),) if isinstance(author, str) else ()
+    versions = {
+        int(number): KvVersion(
+            intern(version["created_time"]),  # labels and other paths repeat this string
+            instant(version["deletion_time"]) / _NANO if version.get("deletion_time") else None,
+            bool(version.get("destroyed")),
+            _created_by(version) + (declared if str(number) == current else ()),
+        )
+        for number, version in (raw.get("versions") or {}).items()
+    }
+    for created in (raw["created_time"], *(version.created for version in versions.values())):
+        instant(created)
+    return KvDocument(intern(raw["created_time"]), int(current), versions, _annotations(custom))
+
+
+def _annotations(custom: object) -> tuple[tuple[str, str], ...]:
+    pairs = custom.items() if isinstance(custom, Mapping) else ()
+    return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
+
+
+def _created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+    """Return who wrote a version, if Vault reports it."""
+    author = version.get("created_by")
+    pairs = author.items() if isinstance(author, Mapping) else ()
+    return tuple(sorted((str(key), text) for key, text in pairs if isinstance(text, str) and text))
