@@ -12,6 +12,7 @@ from tests.bench import (
     guard_reads,
     rotation,
     scale,
+    shared,
     speed,
     turns,
     waiting,
@@ -19,5 +20,6 @@ from tests.bench import (
 from tests.bench.figures import print_table
 
 if __name__ == "__main__":
-    figures = (scale, speed, bulk, rotation, waiting, guard, guard_reads, turns, growth, evidence)
+    of_size = (scale, speed, bulk, shared)
+    figures = (*of_size, rotation, waiting, guard, guard_reads, turns, growth, evidence)
     print_table(chain.from_iterable(each.all_figures() for each in figures))

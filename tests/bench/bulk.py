@@ -28,7 +28,7 @@ from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
-MEASURES = ("memory", "after", "one", "all")
+MEASURES = ("memory", "after", "one", "rate", "all")
 
 _MINUTE = 60.0
 _FULL_READ = 3.0
@@ -40,7 +40,12 @@ _QUIET = 5.0
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Options:
-    """The command line's options; see ``main``."""
+    """The command line's options; see ``main``.
+
+    Attributes:
+        running: How many services have a task.
+        shared: Whether all services take one further secret.
+    """
 
     measures: Collection[str] = MEASURES
     sizes: tuple[int, int] = (100, 1000)
@@ -50,6 +55,9 @@ class Options:
     rotations: int = 3
     one_folder: bool = False
     timeout: float = 3600.0
+    rate_for: float = 60.0
+    running: int = 1
+    shared: bool = False
 
 
 class _Scene:
@@ -130,14 +138,17 @@ class _Scene:
                     break
         return median(costs)
 
-    def rotate_all(self) -> tuple[float, float, float]:
-        """Return CPU-seconds and MB for each service, and the seconds to the first update."""
+    def rotate_all(self, *, to_the_end: bool) -> dict[str, float]:
+        """Return the rate of the first updates and, at the end, the costs for each service."""
         earlier = len(self._bridge.lines())
         switched = len(self._bridge.lines("alias_switched"))
         with self._profile("all"):
             start = time.time()
             _write_all(self._lab, self._size, self._options)
             self.say(f"all: written in {time.time() - start:.1f} s")
+            rate = self._updates_a_minute(earlier, start)
+            if not to_the_end:
+                return {"rate": rate}
             while len(self._bridge.lines("alias_switched")) < switched + self._size:
                 if time.time() > start + self._options.timeout:
                     raise TimeoutError("the rotations are not over")
@@ -147,12 +158,29 @@ class _Scene:
             self._wait_for_status()
             end = time.time()
             self._say_progress(earlier, start)
-        first = next(line for line in self._bridge.lines()[earlier:] if line["event"] == "rolling")
-        return (
-            self.usage.cpu(start, end) / self._size,
-            self.usage.megabytes(start, end) / self._size,
-            moment(first["timestamp"]) - start,
-        )
+        return {
+            "rate": rate,
+            "cpu": self.usage.cpu(start, end) / self._size,
+            "bytes": self.usage.megabytes(start, end) / self._size,
+            "first": self._update_times(earlier)[0] - start,
+        }
+
+    def _updates_a_minute(self, earlier: int, start: float) -> float:
+        """Count from the first update, until the last one or for ``rate_for`` seconds."""
+        eventually(lambda: bool(self._update_times(earlier)), self._options.timeout)
+        first = self._update_times(earlier)[0]
+        end = first + self._options.rate_for
+        while time.time() < end and len(self._update_times(earlier)) < self._size:
+            time.sleep(_QUIET)
+            self._say_progress(earlier, start)
+        times = [at for at in self._update_times(earlier) if at <= end]
+        if len(times) >= self._size:
+            end = times[-1]
+        return len(times) * _MINUTE / (end - first)
+
+    def _update_times(self, earlier: int) -> list[float]:
+        lines = self._bridge.lines()[earlier:]
+        return [moment(line["timestamp"]) for line in lines if line.get("event") == "rolling"]
 
     def _say_progress(self, earlier: int, start: float) -> None:
         events = [line.get("event") for line in self._bridge.lines()[earlier:]]
@@ -201,15 +229,16 @@ def _write_all(lab: Lab, size: int, options: Options) -> None:
         list(pool.map(lab.rotate, (_path(number, options) for number in range(size))))
 
 
-def _create_services(lab: Lab, size: int) -> None:
-    """Create copies of the first service without tasks; ``Lab.service`` lists all secrets."""
-    lab.service("web0", replicas=1, secrets=[(lab.name("s0"), "db")])
+def _create_services(lab: Lab, size: int, options: Options) -> None:
+    """Create the first service, and copies of it; ``Lab.service`` lists all secrets."""
+    shared = [(lab.name("ca"), "ca")] if options.shared else []
+    lab.service("web0", replicas=1, secrets=[(lab.name("s0"), "db"), *shared])
     lab.swarm.wait_running(lab.name("web0"), 1)
     ids = {raw["Spec"]["Name"]: raw["ID"] for raw in lab.swarm.call("GET", "/secrets")}
     spec = lab.swarm.service(lab.name("web0"))["Spec"]
-    spec["Mode"] = {"Replicated": {"Replicas": 0}}
-    (reference,) = spec["TaskTemplate"]["ContainerSpec"]["Secrets"]
+    reference = spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0]
     for number in range(1, size):
+        spec["Mode"] = {"Replicated": {"Replicas": int(number < options.running)}}
         alias = lab.name(f"s{number}")
         reference.update({"SecretID": ids[alias], "SecretName": alias})
         lab.swarm.call("POST", "/services/create", {**spec, "Name": lab.name(f"web{number}")})
@@ -219,6 +248,9 @@ def _configure(lab: Lab, size: int, options: Options, *, services: bool) -> None
     for number in range(size):
         users = {f"web{number}": {"target": "db"}} if services else {}
         lab.secret(f"s{number}", users, kv={"path": _path(number, options)}, alias=True)
+    if options.shared:
+        users = {f"web{number}": {"target": "ca"} for number in range(size) if services}
+        lab.secret("ca", users, alias=True)
 
 
 @contextmanager
@@ -233,10 +265,11 @@ def _scene(size: int, options: Options) -> Iterator[_Scene]:
         vault.start()
         lab = Lab(directory.path, swarm, vault)  # never closed: its servers go as a whole
         _write_all(lab, size, options)
+        lab.rotate("ca")
         _configure(lab, size, options, services=False)
         lab.settings(poll={})
         lab.sync(options.timeout)
-        _create_services(lab, size)
+        _create_services(lab, size, options)
         _configure(lab, size, options, services=True)
         lab.docker_host = engine.address
         rollout = {"bake": f"{options.bake:g}s", "max_in_flight": options.max_in_flight}
@@ -248,7 +281,8 @@ def _scene(size: int, options: Options) -> Iterator[_Scene]:
             yield scene
 
 
-def _measure(size: int, options: Options, measures: Collection[str]) -> dict[str, float]:
+def measure(size: int, options: Options, measures: Collection[str]) -> dict[str, float]:
+    """Return the results of some of the ``MEASURES``, on servers of their own."""
     results: dict[str, float] = {}
     with _scene(size, options) as scene:
         if {"memory", "after", "one"} & {*measures}:
@@ -260,8 +294,8 @@ def _measure(size: int, options: Options, measures: Collection[str]) -> dict[str
             results["one"] = scene.cost_of_one(polling)
         if "after" in measures:
             results["after"], _ = scene.minute("after")
-        if "all" in measures:
-            results["cpu"], results["bytes"], results["first"] = scene.rotate_all()
+        if {"rate", "all"} & {*measures}:
+            results |= scene.rotate_all(to_the_end="all" in measures)
         scene.say(f"memory {scene.usage.memory():.0f} MiB, peak {scene.usage.memory('VmHWM'):.0f}")
     return results
 
@@ -277,9 +311,9 @@ def all_figures(options: Options | None = None) -> Iterator[Figure]:
     """Measure the larger size, and the smaller one where it is the control."""
     options = options or Options()
     small, large = options.sizes
-    compared = {"one", "all"} & {*options.measures}
-    control = _measure(small, options, compared) if compared else {}
-    results = _measure(large, options, options.measures)
+    compared = {"one", "rate", "all"} & {*options.measures}
+    control = measure(small, options, compared) if compared else {}
+    results = measure(large, options, options.measures)
     for key, what, unit in _RATIOS:
         if key in results:
             yield Figure(
@@ -290,6 +324,16 @@ def all_figures(options: Options | None = None) -> Iterator[Figure]:
                 control=f"with {small}",
                 theirs=control[key],
             )
+    if "rate" in results:
+        yield Figure(
+            what=f"all at once, services updated, {large} secrets",
+            ours=results["rate"],
+            unit="/min",
+            limit=0.8,
+            at_least=True,
+            control=f"with {small}",
+            theirs=control["rate"],
+        )
     if "first" in results:
         # It includes the writes to Vault, which take longer the more there are.
         what = f"all at once, until the first update, {large} secrets"
@@ -318,6 +362,7 @@ def main() -> None:
     parser.add_argument("--bake", type=float, default=usual.bake, help="in seconds")
     parser.add_argument("--max-in-flight", type=int, default=usual.max_in_flight)
     parser.add_argument("--rotations", type=int, default=usual.rotations, help="for `one`")
+    parser.add_argument("--rate-for", type=float, default=usual.rate_for, help="in seconds")
     parser.add_argument("--one-folder", action="store_true", help="OpenBao lists it whole")
     parser.add_argument("--timeout", type=float, default=usual.timeout, help="of each step")
     Subject.add_options(parser)

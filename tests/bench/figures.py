@@ -24,6 +24,7 @@ class Figure:
         control: A description of the control.
         theirs: The control's figure; None where there is none.
         limit: The goal: of the ratio where there is a control, else of the figure.
+        at_least: Whether ``limit`` is a lower bound.
     """
 
     what: str
@@ -32,6 +33,7 @@ class Figure:
     limit: float
     control: str = ""
     theirs: float | None = None
+    at_least: bool = False
 
     @property
     def ratio(self) -> float | None:
@@ -41,8 +43,8 @@ class Figure:
     @property
     def met(self) -> bool:
         """Whether the goal is met."""
-        ratio = self.ratio
-        return (self.ours if ratio is None else ratio) <= self.limit
+        value = self.ours if self.ratio is None else self.ratio
+        return value >= self.limit if self.at_least else value <= self.limit
 
     def row(self) -> tuple[str, ...]:
         """Return the cells of the table."""
@@ -51,7 +53,7 @@ class Figure:
         goal = f"{_format_number(self.limit)} {self.unit}" if ratio is None else f"x {self.limit:g}"
         return (
             self.what,
-            goal,
+            f">= {goal}" if self.at_least else goal,
             f"{_format_number(self.ours)} {self.unit}",
             f"{theirs} {self.control}".strip(),
             "" if ratio is None else f"{ratio:.2f}",

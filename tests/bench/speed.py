@@ -16,7 +16,7 @@ from bridge.model.text.times import instant
 from tests.bench.figures import Figure, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration
-from tests.bench.subject import Subject, vault_as_init_writes
+from tests.bench.subject import Subject, cpu_seconds, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.proxy import Exchange, Phase, Proxy
@@ -25,6 +25,21 @@ from tests.support.vault import VaultServer
 
 ROTATIONS = 9
 SIZES = (10, 1000)
+POLLED = 20
+AT_REST = 20.0
+"""Seconds for which the cost of polls is measured."""
+
+_PACED_HVAC_LOOP = """
+import sys, time, hvac
+address, token_file, mount, count, pause = sys.argv[1:]
+client = hvac.Client(url=address, token=open(token_file).read().strip())
+client.secrets.kv.v2.read_secret_metadata("db", mount_point=mount)
+began = time.process_time()
+for _ in range(int(count)):
+    time.sleep(float(pause))
+    client.secrets.kv.v2.read_secret_metadata("db", mount_point=mount)
+print((time.process_time() - began) / int(count))
+"""
 
 
 @contextmanager
@@ -76,7 +91,8 @@ def _rotations(
     for version in range(2, ROTATIONS + 2):
         time.sleep(2)
         # The writes are spread evenly over the second between two polls.
-        polled = max(at for at, path in requests if path.endswith("/trigger" if trigger else "/db"))
+        watched = "/trigger" if trigger else "/metadata/db"
+        polled = max(at for at, path in requests if path.endswith(watched))
         time.sleep((polled + (version - 1.5) / ROTATIONS - time.time()) % 1)
         written = time.time()
         lab.rotate("db")
@@ -98,6 +114,77 @@ def latency() -> Iterator[Figure]:
         what="write to updated spec, interval 1s", ours=median(whole), unit="s", limit=0.66
     )
     yield Figure(what="noticed to updated spec", ours=median(own) * 1000, unit="ms", limit=100)
+
+
+@contextmanager
+def _polled(
+    paths: int, subject: Subject, *, direct: bool = False
+) -> Iterator[tuple[Lab, Proxy, BridgeProcess]]:
+    """Yield a bridge at rest that polls each second, through the proxy unless ``direct``."""
+    with _lab(paths) as (lab, proxy):
+        if direct:
+            lab.vault_address = lab.vault.address
+        lab.settings(poll={"interval": "1s"}, vault=vault_as_init_writes(lab))
+        with subject.running(lab) as bridge:
+            time.sleep(10)  # until the status is written
+            yield lab, proxy, bridge
+
+
+def polling(subject: Subject | None = None) -> Iterator[Figure]:
+    """Measure one rotation while many paths are polled each second, against a single path."""
+    subject = subject or Subject()
+    with (
+        _polled(1, subject) as one,
+        _polled(POLLED, subject) as many,
+        subject.profile(many[2], "polling"),
+    ):
+        # In turns, so that the machine's load is the same for both.
+        turns = list(zip(_rotations(*one), _rotations(*many), strict=True))
+    yield Figure(
+        what=f"noticed to updated spec, {POLLED} paths each second",
+        ours=median(among_many[1] for _, among_many in turns) * 1000,
+        unit="ms",
+        limit=1.2,
+        control="with one path",
+        theirs=median(alone[1] for alone, _ in turns) * 1000,
+    )
+
+
+def poll_cost(subject: Subject | None = None) -> Iterator[Figure]:
+    """Measure what each further path adds to the processor time of a bridge at rest.
+
+    The proxy is left out, since it closes the connection after each request.
+    """
+    subject = subject or Subject()
+    with (
+        _polled(1, subject, direct=True) as (_, _, one),
+        _polled(POLLED + 1, subject, direct=True) as (lab, _, many),
+    ):
+
+        def surplus() -> float:
+            return cpu_seconds(many.process.pid) - cpu_seconds(one.process.pid)
+
+        with subject.profile(many, "poll_cost"):
+            began, before = time.monotonic(), surplus()
+            paced = _hvac_seconds(lab, pause=1 / POLLED)
+            ours = (surplus() - before) / (POLLED * (time.monotonic() - began))
+        unpaced = _hvac_seconds(lab, pause=0)
+    # A process that sleeps between requests finds the processor's caches cold, so both are shown.
+    for control, theirs in (("at the same pace", paced), ("without pauses", unpaced)):
+        yield Figure(
+            what="one poll at rest",
+            ours=ours * 1000,
+            unit="CPU-ms",
+            limit=1.2,
+            control=f"hvac {control}",
+            theirs=theirs * 1000,
+        )
+
+
+def _hvac_seconds(lab: Lab, *, pause: float) -> float:
+    arguments = (lab.vault_address, lab.token_file, lab.mount, int(AT_REST * POLLED), pause)
+    command = [sys.executable, "-c", _PACED_HVAC_LOOP, *map(str, arguments)]
+    return float(subprocess.check_output(command, env=lab.environ()))
 
 
 def crowded(sizes: Sequence[int] = SIZES, subject: Subject | None = None) -> Iterator[Figure]:
@@ -189,7 +276,9 @@ def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
             )
 
 
-_MEASURES = {each.__name__: each for each in (latency, crowded, sync, load, triggered)}
+_MEASURES = {
+    each.__name__: each for each in (latency, polling, poll_cost, crowded, sync, load, triggered)
+}
 
 
 def all_figures() -> Iterator[Figure]:
@@ -205,7 +294,9 @@ if __name__ == "__main__":
     given = parser.parse_args()
     if given.only == "crowded":
         print_table(crowded(given.sizes, Subject(given.tree, given.profiles)))
+    elif given.only in ("polling", "poll_cost"):
+        print_table(_MEASURES[given.only](Subject(given.tree, given.profiles)))
     elif Subject(given.tree, given.profiles) != Subject():
-        parser.error("--tree and --profiles are for `crowded`")
+        parser.error("--tree and --profiles are for `crowded`, `polling` and `poll_cost`")
     else:
         print_table(_MEASURES.get(given.only, all_figures)())

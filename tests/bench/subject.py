@@ -34,6 +34,12 @@ def vault_as_init_writes(lab: Lab) -> Json:
     }
 
 
+def cpu_seconds(pid: int) -> float:
+    """Return the processor time that a running process has used so far."""
+    process_clock = (~pid << 3) | 2  # the id that clock_getcpuclockid(3) returns
+    return time.clock_gettime(process_clock)
+
+
 @dataclass(frozen=True, slots=True)
 class Subject:
     """The code that is measured.
@@ -163,8 +169,7 @@ class Usage:
         return self._samples[max(0, index - 1)]
 
     def _sample(self) -> tuple[float, float, int]:
-        process_clock = (~self._pid << 3) | 2  # the id that clock_getcpuclockid(3) returns
-        return time.time(), time.clock_gettime(process_clock), self._engine.received
+        return time.time(), cpu_seconds(self._pid), self._engine.received
 
     def _keep_sampling(self) -> None:
         with suppress(OSError):  # the process has exited

@@ -1,15 +1,17 @@
-"""Measures how soon ``wait`` exits once the bake is over, with an alias and on real servers."""
+"""Measures how soon ``wait`` exits, after the bake or at once, on real servers."""
 
 from __future__ import annotations
 
 import argparse
+import os
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from statistics import median
 
@@ -19,6 +21,7 @@ from tests.bench.figures import ROOT, Figure, print_table
 from tests.bench.subject import Subject, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import PATIENCE, RunDirectory
+from tests.support.requirements import vault_binary
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
@@ -27,6 +30,7 @@ ROTATIONS = 3
 REPLICAS = 2
 UPDATE = {"Monitor": 5_000_000_000}  # Docker's default
 GOALS = ("running", "unused")
+RUNS = 9
 
 
 def wait(lab: Lab, path: str, until: str = "running") -> float:
@@ -81,14 +85,8 @@ def _delays(
             yield [at - baked for at in exits]
 
 
-def all_figures(
-    rotations: int = ROTATIONS,
-    bake: float = BAKE,
-    subject: Subject | None = None,
-    *,
-    trigger: bool = False,
-) -> Iterator[Figure]:
-    """Measure from the moment at which the last task has run for ``bake`` seconds."""
+@contextmanager
+def _lab() -> Iterator[Lab]:
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
@@ -96,7 +94,61 @@ def all_figures(
     ):
         vault.start()
         with closing(Lab(directory.path, swarm, vault)) as lab:
-            delays = list(_delays(lab, subject or Subject(), rotations, bake, trigger=trigger))
+            yield lab
+
+
+def _seconds(command: Sequence[str], environ: dict[str, str]) -> tuple[float, float]:
+    """Return the duration and the processor time of a command."""
+    began = time.monotonic()
+    quiet = subprocess.DEVNULL
+    with subprocess.Popen(command, env=environ, stdout=quiet, stderr=quiet) as process:
+        _, status, used = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    assert process.returncode == 0, command
+    return time.monotonic() - began, used.ru_utime + used.ru_stime
+
+
+def finished(subject: Subject | None = None) -> Iterator[Figure]:
+    """Measure ``wait`` for a rotation that is over, in turns with ``vault kv get``."""
+    subject = subject or Subject()
+    with _lab() as lab:
+        lab.service("api", replicas=1)
+        lab.secret("db", {"api": {}}, alias=True)
+        lab.rotate("db")
+        lab.settings(vault=vault_as_init_writes(lab))
+        environ = lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token)
+        environ["PYTHONPATH"] = str(subject.tree.resolve())
+        ours = [sys.executable, "-P", "-m", "bridge", "wait", f"{lab.mount}/db"]
+        theirs = [str(vault_binary()), "kv", "get", f"{lab.mount}/db"]
+        with subject.running(lab) as bridge:
+            bridge.wait_for("good")
+            runs = [(_seconds(ours, environ), _seconds(theirs, environ)) for _ in range(RUNS)]
+    for index, unit in enumerate(("s", "CPU-s")):
+        yield Figure(
+            what="`wait` on a finished rotation",
+            ours=median(run[0][index] for run in runs),
+            unit=unit,
+            limit=3.0,
+            control="`vault kv get`",
+            theirs=median(run[1][index] for run in runs),
+        )
+
+
+def all_figures() -> Iterator[Figure]:
+    yield from after_the_bake()
+    yield from finished()
+
+
+def after_the_bake(
+    rotations: int = ROTATIONS,
+    bake: float = BAKE,
+    subject: Subject | None = None,
+    *,
+    trigger: bool = False,
+) -> Iterator[Figure]:
+    """Measure from the moment at which the last task has run for ``bake`` seconds."""
+    with _lab() as lab:
+        delays = list(_delays(lab, subject or Subject(), rotations, bake, trigger=trigger))
     for goal, seconds in zip(GOALS, zip(*delays, strict=True), strict=True):
         yield Figure(
             what=f"end of the bake to exit of `wait --until {goal}`",
@@ -111,13 +163,18 @@ def all_figures(
 def main() -> None:
     """Measure, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("only", nargs="?", choices=("bake", "finished"))
     parser.add_argument("--rotations", type=int, default=ROTATIONS)
     parser.add_argument("--bake", type=float, default=BAKE, help="in seconds; at least 5")
     parser.add_argument("--trigger", action="store_true", help="set `poll.trigger`")
     parser.add_argument("--tree", type=Path, default=ROOT, help="another checkout to measure")
     given = parser.parse_args()
     subject = Subject(given.tree)
-    print_table(all_figures(given.rotations, given.bake, subject, trigger=given.trigger))
+    measures = {
+        "bake": after_the_bake(given.rotations, given.bake, subject, trigger=given.trigger),
+        "finished": finished(subject),
+    }
+    print_table(measures[given.only] if given.only else chain(*measures.values()))
 
 
 if __name__ == "__main__":

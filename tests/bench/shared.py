@@ -1,0 +1,45 @@
+"""Measures what a secret that all services share adds to the rotation of one service's own secret.
+
+The set-up is that of ``bulk``, but two services have a task.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from tests.bench.bulk import Options, measure
+from tests.bench.figures import Figure, print_table
+from tests.bench.subject import Subject
+
+SIZES = (100, 400)
+
+
+def all_figures(sizes: Sequence[int] = SIZES, subject: Subject | None = None) -> Iterator[Figure]:
+    """Measure each size with the shared secret, and without."""
+    without = Options(subject=subject or Subject(), running=2)
+    for size in sizes:
+        control = measure(size, without, ["one"])
+        results = measure(size, replace(without, shared=True), ["one"])
+        yield Figure(
+            what=f"one rotation, {size} services share a secret",
+            ours=results["one"],
+            unit="CPU-s",
+            limit=1.5,
+            control="without that secret",
+            theirs=control["one"],
+        )
+
+
+def main() -> None:
+    """Measure, and print the table."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--sizes", type=int, nargs="+", default=SIZES, metavar="N")
+    Subject.add_options(parser)
+    given = parser.parse_args()
+    print_table(all_figures(given.sizes, Subject(given.tree, given.profiles)))
+
+
+if __name__ == "__main__":
+    main()
