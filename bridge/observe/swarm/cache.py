@@ -63,7 +63,8 @@ class Seen:
         down: Ids of the nodes that are down.
         known: Ids of all nodes; None if not all are known.
         indexes: The version index of each service and Docker secret, by its id.
-        nodes_written: When the swarm leader last wrote each node, by its id.
+        nodes_written: When the swarm leader last wrote each node, by its id. Kept for programs
+            that read it.
         rollout: The rules that configure the kinds of services.
     """
 

@@ -176,9 +176,7 @@ def see_again(swarm: Swarm, observation: Seen, refresh: Again, instance: str) ->
 def _has_same_nodes(swarm: Swarm, observation: Seen) -> bool:
     raws = swarm.nodes()
     down = {node for node, is_down in map(_node, raws) if is_down}
-    written = dict(map(_node_written, raws))
-    same_states = down == observation.down and written == observation.nodes_written
-    return same_states and surroundings_of(raws) == observation.view.nodes
+    return down == observation.down and surroundings_of(raws) == observation.view.nodes
 
 
 def _names_unknown_secret(observation: Seen, service_ids: Collection[str]) -> bool:
