@@ -15,34 +15,12 @@ from bridge.decide.versions.cautions import retry_moves_a_service
 from bridge.decide.versions.commands import former_of, is_rolled_back
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.conditions import Condition, Hold, Unrevoked
-from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
+from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, State
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.source import Ending
-
-_CURED_BY_A_NEW_VALUE = frozenset(
-    (Reason.ROLL_FAILED, Reason.FAILED_ELSEWHERE, Reason.NO_WAY_BACK, Reason.CHANGED_MEANWHILE)
-)
-_BROUGHT_BY_DEPLOYS = frozenset(
-    (Reason.DRIFTED, Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK, Reason.NOT_OWNED)
-)
-_WITHDRAWN = frozenset((Reason.VERSION_DELETED, Reason.VERSION_DESTROYED))
-UNUSABLE_CONTENT = frozenset(
-    (
-        Reason.FIELD_MISSING,
-        Reason.FIELD_NOT_TEXT,
-        Reason.CONTENT_EMPTY,
-        Reason.CONTENT_TOO_LARGE,
-        Reason.NOT_BASE64,
-        Reason.FORMAT_CANNOT_HOLD,
-        Reason.TEMPLATE_FAILED,
-    )
-)
-"""Reasons for which a version in Vault cannot become a Docker secret."""
-_LIFTED_IN_TIME = frozenset((Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.ROLL_FAILED))
-"""Holds that give way before the credential in use expires."""
 
 
 def with_causes(
@@ -71,7 +49,7 @@ def with_stack_files(
     """Yield the conditions with their cause, where deploys bring a value that the bridge lacks."""
     messages = {n.secret: n.message for n in notices if n.reason == Reason.ALIAS_UNMANAGED}
     for condition in conditions:
-        if condition.name in messages and condition.reason in _BROUGHT_BY_DEPLOYS:
+        if condition.name in messages and condition.reason.family == Family.DEPLOY:
             message = f"{condition.message}; {messages[condition.name]}"
             yield replace(condition, cause=Reason.ALIAS_UNMANAGED, message=message)
         else:
@@ -86,7 +64,7 @@ def with_failed_correction(condition: Condition, holds: Iterable[Hold]) -> Condi
     if condition.state != State.DEGRADED or condition.cause:
         return condition
     reasons = (h.reason for h in holds if h.secret == condition.name and not h.service)
-    return replace(condition, cause=next((r for r in reasons if r in UNUSABLE_CONTENT), None))
+    return replace(condition, cause=next((r for r in reasons if r.family == Family.CONTENT), None))
 
 
 def _is_quiet(condition: Condition) -> bool:
@@ -137,7 +115,9 @@ def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> R
     if condition.lost and condition.reason == Reason.SERVICE_UNHEALTHY:
         return Reason.LEASE_VANISHED
     # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
-    if condition.reason in _CURED_BY_A_NEW_VALUE and inner not in NOBODY_AWAITED | _WITHDRAWN:
+    if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
+        return None
+    if condition.reason.family == Family.FAILED or condition.reason == Reason.CHANGED_MEANWHILE:
         return inner
     return None
 
@@ -152,8 +132,12 @@ def _obstacle_to_new_value(target: Target, context: Context) -> Hold | None:
 
 
 def _blocks_until_expiry(obstacle: Hold | None) -> bool:
+    if obstacle is None or obstacle.reason.expiry == Expiry.LIFTS:
+        return False
+    if obstacle.reason == Reason.ROLL_FAILED:
+        return False  # the next try comes before the expiry
     # During an outage of Vault no lease is renewed, so its maximum expiry is not the deadline.
-    return obstacle is not None and obstacle.reason not in _LIFTED_IN_TIME | VAULT_AWAY
+    return obstacle.reason.family != Family.VAULT_AWAY
 
 
 def _has_lost_credential(target: Target, swarm: SwarmView) -> bool:

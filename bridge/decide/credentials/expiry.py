@@ -15,16 +15,12 @@ from bridge.decide.decision import NOTHING, Decision, total
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Expiry, Reason
 from bridge.model.text.times import timestamp
 from bridge.model.versions.source import Ending
 
-_YIELD_TO_EXPIRY = frozenset(
-    (Reason.WINDOW_CLOSED, Reason.NEEDS_APPROVAL, Reason.DRIFTED, Reason.WAITING_FOR_WAVE)
-)
 _EXPIRED = frozenset((Stage.VANISHED, Stage.RETIRING, Stage.ENDED))
 _ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
-_HOLD_UP_NOTHING = frozenset((Reason.REVOCATION_FAILED, Reason.CREDENTIAL_SPLIT))
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +71,7 @@ def _blocking_holds(holds: Iterable[Hold]) -> dict[tuple[str, str], _Cause]:
             f"{hold.reason}: {hold.message}", hold.cause or hold.reason
         )
         for hold in holds
-        if not hold.waits and hold.reason not in _YIELD_TO_EXPIRY | _HOLD_UP_NOTHING
+        if not hold.waits and hold.reason.expiry == Expiry.STAYS
     }
 
 

@@ -19,7 +19,7 @@ from bridge.decide.versions.target import Target, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, SecondLook
-from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.reasons import GONE_FROM_VAULT, VAULT_AWAY, Family, Reason
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, Unread
@@ -186,7 +186,7 @@ MANY = 3
 def many_missing(targets: Iterable[Target]) -> Hold | None:
     """Return a hold if many mirrored secrets are missing at once: a restore, or a new policy."""
     mirrored = [target for target in targets if target.mirrors]
-    gone = [target for target in mirrored if target.hold and target.hold.reason in _GONE]
+    gone = [target for target in mirrored if target.hold and target.hold.reason in GONE_FROM_VAULT]
     if len(gone) < MANY or len(gone) * 2 < len(mirrored):
         return None
     message = (
@@ -201,7 +201,7 @@ def second_look_of(target: Target, memory: Memory, vault: VaultView) -> SecondLo
     earlier = memory.second_looks.get(target.secret.name)
     if target.hold and target.hold.reason in VAULT_AWAY:
         return earlier  # an outage does not bring the path back
-    if target.hold is None or target.hold.reason not in _DOUBTFUL or not target.mirrors:
+    if target.hold is None or target.hold.reason.family != Family.MISSING or not target.mirrors:
         return None
     same = earlier and earlier.reason == target.hold.reason
     return earlier if same else SecondLook(target.hold.reason, vault.asked_at(target.secret.source))

@@ -24,7 +24,7 @@ from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import VAULT_AWAY, Reason
+from bridge.model.reasons import UNREACHABLE, Reason
 from bridge.model.stored.leased import END_FIRST, END_NOW
 from bridge.model.stored.marks import FAILURES, By, Quarantine, aside_label
 from bridge.model.stored.requests import WISH, Do, OperatorRequest
@@ -230,7 +230,7 @@ def _allow_withheld(
         )
 
 
-_TRANSIENT = VAULT_AWAY | {Reason.TRYING_AGAIN, Reason.DATABASE_UNREACHABLE}
+_TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 
 
 def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:

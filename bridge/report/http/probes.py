@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Reason, State
+from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Family, Reason, State
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import Answer, Known
@@ -18,7 +18,7 @@ from bridge.report.vault_status.requests import requests_status
 
 UNAVAILABLE = 503
 
-_CAUSED_BY_SERVICE = {Reason.SERVICE_MISSING, Reason.LABEL_NOT_ALLOWED, Reason.LABEL_MISTAKEN}
+_CAUSED_BY_SERVICE = {reason for reason in Reason if reason.family == Family.NOT_GIVEN}
 NO_FAILURE = NOBODY_AWAITED | VAULT_AWAY | _CAUSED_BY_SERVICE
 """Reasons of holds that do not make a bridge unready.
 

@@ -13,7 +13,7 @@ from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import GONE_FROM_VAULT, VAULT_AWAY, Family, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
 from bridge.model.versions.documents import Life
@@ -29,29 +29,8 @@ IN_DANGER = 1 / 3
 NEAR = 3600.0
 """Seconds before its deadline from which an outage of the swarm endangers leases."""
 
-_LEASE_REASONS = frozenset(
-    (
-        Reason.LEASE_VANISHED,
-        Reason.LEASE_UNSTABLE,
-        Reason.LEASE_ENDING,
-        Reason.GENERATIONS_FAILED,
-        Reason.RENEWAL_FAILED,
-        Reason.FORCED_BY_EXPIRY,
-    )
-)
 _NOTICES_OF_DANGER = (Reason.FORCED_BY_EXPIRY, Reason.LEASE_UNSTABLE)
 _GLOBAL_REASONS = VAULT_AWAY | {Reason.STATE_LOST, Reason.MANY_MISSING}
-_MISSING_REASONS = frozenset(
-    (
-        Reason.PATH_MISSING,
-        Reason.MOUNT_MISSING,
-        Reason.NAMESPACE_MISSING,
-        Reason.ROLE_MISSING,
-        Reason.VERSION_WENT_BACK,
-        Reason.PERMISSION_DENIED,
-    )
-)
-"""Reasons that have one common cause, and so one message, while `ManyMissing` holds."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -226,10 +205,10 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
 
 
 def _hold_problem(hold: Hold, *, many: bool) -> Problem:
-    event = Topic.LEASE_DANGER if hold.reason in _LEASE_REASONS else Topic.HELD
+    event = Topic.LEASE_DANGER if hold.reason.family == Family.LEASE else Topic.HELD
     if hold.reason == Reason.RELEASE_ROLLED_BACK:
         event = Topic.FAILED  # its team believes that the release is live
-    cause = Reason.MANY_MISSING if many and hold.reason in _MISSING_REASONS else hold.reason
+    cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
     return Problem(Place(event, hold.secret, hold.service), cause)
 
 

@@ -9,7 +9,7 @@ from bridge.errors import Exit
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import UNREACHABLE, Reason, State
 
 
 def exit_code(plan: Plan | Forecast) -> Exit:
@@ -35,8 +35,7 @@ def _failures(plan: Plan) -> Iterator[Reason]:
 
 def _highest_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:
     codes = [Exit.DONE]
-    unreachable = VAULT_AWAY | {Reason.DATABASE_UNREACHABLE}
-    codes += [Exit.UNREACHABLE if hold.reason in unreachable else Exit.HELD for hold in holds]
+    codes += [Exit.UNREACHABLE if hold.reason in UNREACHABLE else Exit.HELD for hold in holds]
     codes += [
         Exit.ROLL_FAILED if reason == Reason.ROLL_FAILED else Exit.HELD for reason in failures
     ]
@@ -54,7 +53,7 @@ def outcome(plan: Plan, name: str, *, back: bool) -> Plan:
     names = {"", *(condition.name for condition in conditions)}
     # The command does not query the servers, so their outages do not count. Neither does a
     # quarantine, which an operator requested: a rollback continues after `resume` lifts a pause.
-    ignored = VAULT_AWAY | {Reason.SET_ASIDE, Reason.DATABASE_UNREACHABLE}
+    ignored = UNREACHABLE | {Reason.SET_ASIDE}
     holds = tuple(h for h in plan.holds if h.secret in names and h.reason not in ignored)
     if back:
         # Only services that did not roll back count; problems of newer versions do not matter.

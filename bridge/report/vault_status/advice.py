@@ -6,12 +6,11 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from bridge import encode
-from bridge.decide.causes import UNUSABLE_CONTENT
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.unchecked import Unchecked
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Family, Reason, State
 from bridge.model.versions.source import Source
 from bridge.report.next_step import remedy_for_cause, step_for_unchecked, with_deadline
 from bridge.sources.pki.source import PkiRole
@@ -32,7 +31,12 @@ _NEEDS_A_VERSION = (
     Reason.CHANGED_MEANWHILE,
     Reason.CONTENT_DIFFERS,
 )
-_BAD_VERSION = (*_FAILED, *UNUSABLE_CONTENT, Reason.NO_WAY_BACK, Reason.SET_ASIDE)
+_BAD_VERSION = (
+    *_FAILED,
+    *(r for r in Reason if r.family == Family.CONTENT),
+    Reason.NO_WAY_BACK,
+    Reason.SET_ASIDE,
+)
 _NEEDS_A_LEASE = (
     Reason.OVERDUE,
     Reason.VERSION_DELETED,

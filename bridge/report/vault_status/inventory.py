@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.errors import Exit
-from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason, State
+from bridge.model.reasons import NOT_CONFIGURED, UNREACHABLE, Reason, State
 from bridge.model.text.times import moment
 from bridge.report.vault_status.documents import INDEX, SECRETS, Page, Row
 from bridge.report.vault_status.pages import row_of
@@ -132,8 +132,7 @@ def code_of(row: Row) -> Exit:
     """Return a row's exit code: as of ``status``, but an overdue secret counts as held."""
     if row.state == State.DEGRADED and row.reason == Reason.ROLL_FAILED:
         return Exit.ROLL_FAILED
-    unreachable = row.reason in VAULT_AWAY or row.reason == Reason.DATABASE_UNREACHABLE
-    if unreachable or row.state in (ABSENT, UNCONFIRMED):
+    if row.reason in UNREACHABLE or row.state in (ABSENT, UNCONFIRMED):
         return Exit.UNREACHABLE
     is_well = row.state in (State.SYNCED, State.ROLLING) or row.reason in NOT_CONFIGURED
     return Exit.DONE if is_well and not row.overdue else Exit.HELD

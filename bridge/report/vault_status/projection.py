@@ -15,7 +15,7 @@ from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Family, Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import Group, changed_keys, secret_key
@@ -52,7 +52,7 @@ MAX_ANNOTATION = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
-_BLOCKED = {Reason.CANNOT_START, Reason.IMAGE_MISSING, Reason.CANNOT_BE_SCHEDULED}
+_BLOCKED = {reason for reason in Reason if reason.family == Family.BLOCKED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
 _NEXT_POLL = re.compile(r"; next \w+ at \S+$")
 
