@@ -19,7 +19,6 @@ from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, 
 from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import NOT_ASKED
-from bridge.model.versions.documents import Deletion
 from bridge.model.versions.source import Ending
 
 
@@ -193,9 +192,9 @@ def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
     is_withdrawn = bool(versions and target.deletion_of(versions[0]))
     if is_withdrawn or not retry_moves_a_service(versions, swarm):
         yield Do.RETRY
-    former = former_of(versions, pending)
-    is_gone = former and (former.id in target.ended or (former.leased and former.leased.over))
-    if former is None or is_gone or target.deletion_of(former) == Deletion.DESTROYED:
+    # The command goes by the labels, which may lag behind Vault's answers.
+    former = former_of(versions, pending, facts_of=target.facts_of)
+    if former is None or former != former_of(versions, pending):
         yield Do.ROLLBACK
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):

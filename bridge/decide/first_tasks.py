@@ -43,7 +43,7 @@ def first_task_marks(
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
             by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again
-        if failure and _has_good_predecessor(version, target):
+        if failure and target.proven_before(version, service.id):
             mark = Quarantine(by, timestamp(context.now), failure)
             why = f"set aside for {service.name}: {failure}"
             put = {aside_label(service.id): mark.write()}
@@ -105,15 +105,6 @@ def _keeps_stopping(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(len(slot.ended(EXITS, having=[version.id])) > 1 for slot in rollout.history.slots)
 
 
-def _has_good_predecessor(version: SecretVersion, target: Target) -> bool:
-    """Return whether there is a proven version to roll back to."""
-    for other in target.mirrors:
-        is_usable = other.id not in target.ended and not target.why_withheld(other)
-        if other.order < version.order and other.good and is_usable and not other.withdrawn:
-            return True
-    return False
-
-
 def failed_alias_marks(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
@@ -129,7 +120,7 @@ def failed_alias_marks(
             staying[version.id] = version
     for version in staying.values():
         failures = version.quarantines(By.FAILURE)
-        if version.good or not failures or not _has_good_predecessor(version, target):
+        if version.good or not failures or not target.proven_before(version, ""):
             continue
         if version.id in context.swarm.aliased_ids:
             mark = Quarantine(By.FAILURE, timestamp(context.now), next(iter(failures.values())))

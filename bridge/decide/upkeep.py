@@ -27,7 +27,7 @@ from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import masked_marks
-from bridge.model.stored.requests import APPROVED, Approval
+from bridge.model.stored.requests import APPROVED, Approval, Do
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
@@ -134,11 +134,11 @@ def commands_over(
 ) -> Iterator[Annotate]:
     """Drop the commands that all services have followed; until then evidence names the operator."""
     commanded = [version for version in target.own if version.asked]
-    if (
-        commanded
-        and not context.swarm.blind
-        and all(r.reruns or _has_settled(r, target) for r in rollouts)
-    ):
+    if not commanded or context.swarm.blind:
+        return
+    if context.swarm.wish_to(Do.ROTATE, target.secret.name):
+        return  # the label may be the answer to that request
+    if all(r.reruns or _has_settled(r, target) for r in rollouts):
         why = "what an operator asked for is done"
         for version in commanded:
             yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ASKED}))

@@ -23,8 +23,10 @@ from bridge.decide.versions.commands import (
     instead_of_former,
     joined,
     lifted,
+    preceding,
 )
 from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.withheld import effective_deletion
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -170,10 +172,10 @@ class Operator:
 
         Args:
             to: Number of the version, or name of its Docker secret; by default the latest earlier
-                version on which no service has failed.
+                version that is usable.
 
         Raises:
-            WishRefused: There is no such version in the swarm, or the default one is destroyed.
+            WishRefused: There is no such version in the swarm, or none is usable.
         """
         view = self._read_swarm()
         versions, secret = self._versions(view, name), ""
@@ -198,8 +200,8 @@ class Operator:
             message = f"version {to} of {name} was removed from the swarm"
             raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
         if target.deletion:
-            if target.deletion == Deletion.DESTROYED and not named:
-                raise WishRefused(destroyed_message(target), hint=destroyed_hint(target))
+            if not named and effective_deletion(target, target.deletion):
+                raise WishRefused(_deletion_message(target), hint=destroyed_hint(target))
             request = replace(request, deletion=target.deletion.value)
         return self._submit(name, request, versions, view, way_back(name, request, versions, view))
 
@@ -448,12 +450,22 @@ def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersio
 def _rollback_target(
     name: str, versions: Sequence[SecretVersion], pending: OperatorRequest | None
 ) -> SecretVersion:
-    """Return the default rollback target. Raises ``WishRefused`` if there is none."""
-    target = former_of(versions, pending)
+    """Return the default target, or else the withheld version that the refusal is about.
+
+    Raises:
+        WishRefused: There is neither.
+    """
+    target = former_of(versions, pending) or preceding(versions, pending)
     if target is None:
         message = f"there is no earlier version of {name} that can be used"
         raise WishRefused(message, hint=instead_of_former(name, versions))
     return target
+
+
+def _deletion_message(version: SecretVersion) -> str:
+    if version.deletion == Deletion.DESTROYED:
+        return destroyed_message(version)
+    return f"version {version.identity.version} is deleted in Vault, and no earlier one is usable"
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:

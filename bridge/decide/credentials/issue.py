@@ -80,7 +80,9 @@ def mint(
         labels[REQUESTS_AFTER] = timestamp(0)
     elif isinstance(document, StaticDocument) and (written := _last_request(target, context)):
         labels[REQUESTS_AFTER] = written
-    requester_labels = _requester_labels(target, vault_request, reason, context)
+    requester_labels = vault_request.label if vault_request else {}
+    if rotate or not isinstance(document, StaticDocument):  # else the password is not a new one
+        requester_labels = {**_operator_label(target, context), **requester_labels}
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
@@ -169,16 +171,12 @@ def _password_is_older(
     return instant(document.roles[role].rotated) < instant(request.created)
 
 
-def _requester_labels(
-    target: Target, vault_request: Request | None, reason: Reason, context: Context
-) -> dict[str, str]:
-    """Return the labels that record who requested the generation, for the evidence.
-
-    A pending ``rotate_on`` request counts as answered even if another rule made it due.
-    """
-    request = context.swarm.wishes.get(target.secret.name)
-    labels = asked_for(request, Do.ROTATE) if reason == Reason.ROTATION_ASKED else {}
-    return {**labels, **vault_request.label} if vault_request else labels
+def _operator_label(target: Target, context: Context) -> dict[str, str]:
+    """Return the label by which a generation answers a ``rotate``, whichever rule made it due."""
+    request = context.swarm.wish_to(Do.ROTATE, target.secret.name)
+    if request is None or any(version.answers(request) for version in target.mirrors):
+        return {}
+    return asked_for(request, Do.ROTATE)
 
 
 def lasts(generation: Generation, context: Context) -> bool:

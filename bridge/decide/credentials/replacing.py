@@ -151,8 +151,10 @@ def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
     request = swarm.wish_to(Do.ROTATE, newest.secret)
     if request is None:
         return None
-    if newest.identity.version > (request.to or 0):
-        return None  # this generation already answers the request
+    if any(
+        version.answers(request) for version in swarm.mirrors_of(newest.instance, newest.secret)
+    ):
+        return None
     if request.why:
         return f"an operator asked for it: {request.why}"
     return "an operator asked for it"

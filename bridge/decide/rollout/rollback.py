@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from bridge.decide.versions.former import rollback_targets
 from bridge.decide.versions.target import Target
-from bridge.decide.versions.withheld import Purpose, withheld
+from bridge.decide.versions.withheld import Facts, Purpose, withheld
 from bridge.model.stored.marks import OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
@@ -49,10 +50,18 @@ class _Case:
 
     def older(self) -> list[SecretVersion]:
         """Return the older versions that the service may have: newest first, failed ones last."""
-        service_id, retired_ids = self.service_id, self.target.ended
-        older = (v for v in self.target.mirrors if v.order < self.current.order)
-        usable = (v for v in older if v.id not in retired_ids and not v.aside_for(service_id))
-        return sorted(usable, key=lambda version: not version.is_sound_for(service_id))
+        return rollback_targets(self.target.mirrors, self.current, Purpose.ROLLBACK, self.facts_of)
+
+    def facts_of(self, version: SecretVersion) -> Facts:
+        """Return the facts about a version as this service's rollback target."""
+        record = self.current.open_record(self.service_id)
+        was_baseline = record is not None and version.id in record.before_ids
+        return replace(
+            self.target.facts_of(version),
+            service_id=self.service_id,
+            had_it=was_baseline or version.has_baked(self.service_id),
+            is_newer=version in self.target.mirrors and self.current.order < version.order,
+        )
 
 
 def ids_of(references: References | None) -> frozenset[str]:
@@ -191,8 +200,9 @@ def rollback_target(
     if not (block or mark) or current not in target.mirrors:
         return None
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
-    target = replace(target, ended=target.ended | _withheld_ids(service.id, target, current))
     case = _Case(service.id, target, current, swarm)
+    target = replace(target, ended=target.ended | _withheld_ids(case))
+    case = replace(case, target=target)
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
         rollback = _first_match(WHEN_BLOCKED, case, block.why)
@@ -207,29 +217,16 @@ def rollback_target(
     return Rollback(mark.why)  # the service must leave its version, and cannot
 
 
-def _withheld_ids(service_id: str, target: Target, current: SecretVersion) -> set[str]:
+def _withheld_ids(case: _Case) -> set[str]:
     """Return the ids of the versions to which a service may not be rolled back."""
+    service_id, target, current = case.service_id, case.target, case.current
     others = (version for version in target.own if version != current)
-    ids = {v.id for v in others if not _may_return_to(v, service_id, target, current)}
+    ids = {v.id for v in others if withheld(v, Purpose.ROLLBACK, case.facts_of(v))}
     wanted = target.suspect_for(service_id) or target.for_service(service_id)
     if wanted and wanted.id in ids:
         # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
         ids |= {v.id for v in target.mirrors if current.order < v.order and not v.withdrawn}
     return ids
-
-
-def _may_return_to(
-    version: SecretVersion, service_id: str, target: Target, current: SecretVersion
-) -> bool:
-    record = current.open_record(service_id)
-    was_baseline = record is not None and version.id in record.before_ids
-    facts = replace(
-        target.facts_of(version),
-        service_id=service_id,
-        had_it=was_baseline or version.has_baked(service_id),
-        is_newer=version in target.mirrors and current.order < version.order,
-    )
-    return withheld(version, Purpose.ROLLBACK, facts) is None
 
 
 def _first_match(rules: _Rules, case: _Case, why: str) -> Rollback | None:

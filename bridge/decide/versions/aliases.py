@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.context import Context
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import same_content
-from bridge.decide.versions.withheld import Purpose, withheld
+from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
@@ -145,7 +145,7 @@ def _usable_versions(
     usable = []
     for version in target.mirrors:
         facts = replace(target.facts_of(version), is_read_again=version.id in readable)
-        if version.withdrawn or withheld(version, Purpose.ROLLOUT, facts):
+        if not is_usable(version, Purpose.ROLLOUT, facts):
             continue
         # A deploy would give it to the service that it is quarantined for.
         if version.quarantined and not (urgent and version.good):

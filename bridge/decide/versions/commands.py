@@ -5,9 +5,11 @@ A later request wins. Earlier ones that do not contradict it are carried out too
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
+from bridge.decide.versions.former import rollback_targets
+from bridge.decide.versions.withheld import Facts, Purpose
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
@@ -75,24 +77,52 @@ def _queue(pending: OperatorRequest | None) -> tuple[OperatorRequest, ...]:
 
 
 def former_of(
-    versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
+    versions: Sequence[SecretVersion],
+    pending: OperatorRequest | None = None,
+    *,
+    facts_of: Callable[[SecretVersion], Facts] = lambda _: Facts(),
 ) -> SecretVersion | None:
-    """Return the version before the one in use; None if there is none that may work.
+    """Return the default target of ``rollback``; None if no earlier version is usable.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
         pending: The request that the leader has not carried out yet.
+        facts_of: Vault's answers on a version; by default its labels stand for them.
     """
+    current, earlier = _current_and_earlier(versions, pending)
+    if current is None:
+        return None
+    last_good = next((v for v in earlier if v.good and not v.quarantined), None)
+
+    def facts(version: SecretVersion) -> Facts:
+        return replace(
+            facts_of(version),
+            is_former=last_good is None or version.order >= last_good.order,
+            is_released=_is_released_by(pending, version),
+        )
+
+    targets = rollback_targets(earlier, current, Purpose.COMMAND, facts)
+    # One that was rolled back by hand for some service comes last.
+    return min(targets, key=lambda version: version.quarantined, default=None)
+
+
+def preceding(
+    versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
+) -> SecretVersion | None:
+    """Return the last sound version before the one in use, even if it is withheld."""
+    _, earlier = _current_and_earlier(versions, pending)
+    return next(iter(earlier), None)
+
+
+def _current_and_earlier(
+    versions: Sequence[SecretVersion], pending: OperatorRequest | None
+) -> tuple[SecretVersion | None, list[SecretVersion]]:
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
-    usable = [v for v in versions if not v.withdrawn or _is_released_by(pending, v)]
+    released = [v for v in versions if not v.withdrawn or _is_released_by(pending, v)]
     # A failure of one service rules a version out, even after a retry, until it is good.
-    sound = [version for version in usable[1:] if not (version.has_failed or version.is_gone)]
-    for version in sound:
-        if not version.quarantined:
-            return version
-    # The rest were rolled back by hand for some service.
-    return sound[0] if sound else None
+    earlier = [version for version in released[1:] if not (version.has_failed or version.is_gone)]
+    return next(iter(released), None), earlier
 
 
 def instead_of_former(name: str, versions: Sequence[SecretVersion]) -> str:
@@ -115,7 +145,7 @@ def destroyed_message(version: SecretVersion) -> str:
 
 
 def destroyed_hint(version: SecretVersion) -> str:
-    """Return the command that rolls back to a destroyed version all the same."""
+    """Return the command that rolls back to a deleted or destroyed version all the same."""
     command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
     return f"only if its value is still valid and safe, `{command}` returns to it"
 

@@ -281,17 +281,13 @@ def _rotate(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
         return f"nothing of {target.secret.name} is revoked: set `revoke: true` for it first"
     # Every generation up to the request is marked, also those of a former role: nobody can tell
     # which one leaked, and during a rollout or after a rollback services are not on the newest.
-    last_number = request.to or 0
-    former = [version for version in target.mirrors if version.identity.version <= last_number]
+    answer = next((v for v in reversed(target.mirrors) if v.answers(request)), None)
+    former = [version for version in target.mirrors if not answer or version.order < answer.order]
     former += target.others
     notes = tuple(note for version in former if (note := _early_revocation_note(version, request)))
     if notes:
         return notes
-    if not target.mirrors:
-        return None  # the first one is issued anyhow
-    if target.mirrors[0].identity.version > last_number:
-        return ()
-    return None
+    return () if answer else None
 
 
 def _early_revocation_note(version: SecretVersion, request: OperatorRequest) -> Annotate | None:

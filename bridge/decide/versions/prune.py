@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.target import Target
+from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
@@ -98,7 +99,7 @@ def _newest_good(target: Target) -> set[str]:
     While no service runs a secret, any number of untried versions may follow that one.
     """
     version = next((v for v in target.mirrors if v.good and not v.withdrawn), None)
-    if version is None or version.id in target.ended or target.why_withheld(version):
+    if version is None or not is_usable(version, Purpose.ROLLOUT, target.facts_of(version)):
         return set()
     return {version.id}
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bridge.decide.versions.former import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
@@ -127,6 +128,15 @@ class Target:
         cause = withheld(version, Purpose.ROLLOUT, self.facts_of(version))
         return f"{version.docker_name} {cause.value}" if cause else None
 
+    def proven_before(self, version: SecretVersion, service_id: str) -> SecretVersion | None:
+        """Return the newest good version before another one that a service may get; or None."""
+
+        def facts_of(other: SecretVersion) -> Facts:
+            return replace(self.facts_of(other), service_id=service_id)
+
+        targets = rollback_targets(self.mirrors, version, Purpose.ROLLOUT, facts_of)
+        return next((other for other in targets if other.good), None)
+
     def for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest version that a service may be updated to; None if there is none."""
         # A service that failed on the target of an operator's rollback may have its former version
@@ -148,7 +158,7 @@ class Target:
                 newer_is_blamed = True
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
-            if newer_is_blamed and self._is_superseded_unproven(version):
+            if newer_is_blamed and self._is_superseded_unproven(version, service_id):
                 continue  # it may be as bad, and a good one is known
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
@@ -158,17 +168,13 @@ class Target:
                 fallback = version
         return fallback
 
-    def _is_superseded_unproven(self, version: SecretVersion) -> bool:
+    def _is_superseded_unproven(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether no service has baked on a version, while an older good one is usable."""
         if version.leased:
             return False  # the older credential expires sooner
         if version.good or version.baked_anywhere:
             return False
-        for older in self.mirrors:
-            is_usable = not older.quarantined and not self.why_withheld(older)
-            if older.order < version.order and older.good and is_usable:
-                return True
-        return False
+        return self.proven_before(version, service_id) is not None
 
     def before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version that a service had baked on before an operator's latest rollback."""

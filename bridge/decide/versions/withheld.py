@@ -1,7 +1,7 @@
 """Decide whether a version may reach a task (I15).
 
 Rollouts, rollbacks, ``render`` and the check of deploys all ask ``withheld``. Where their answers
-differ, ``EXCEPTIONS`` says how and why.
+differ, ``EXCEPTIONS`` says how and why. Whoever looks for a version to turn to asks ``is_usable``.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ class Purpose(Enum):
 
     ROLLOUT = auto()  # the bridge moves a service, or an alias, forward to it
     ROLLBACK = auto()  # the bridge returns a service to it
+    COMMAND = auto()  # `rollback` returns all services to it, and the operator has named none
     RENDER = auto()  # `render` names it for the next deploy
     DEPLOY = auto()  # a stack file names it already, by its own name or by an alias
 
@@ -46,6 +47,8 @@ class Facts:
         had_it: Whether that service has baked on it, or had it before its open rollout.
         is_newer: Whether it is newer than the version that the service has now.
         is_everywhere: Whether all services of the secret have it already.
+        is_former: Whether no good version lies between it and the one in use.
+        is_released: Whether a pending request lifts its quarantine.
         is_read_again: Whether its bytes come from Vault, as those of an alias do.
     """
 
@@ -55,6 +58,8 @@ class Facts:
     had_it: bool = False
     is_newer: bool = False
     is_everywhere: bool = False
+    is_former: bool = False
+    is_released: bool = False
     is_read_again: bool = False
 
 
@@ -74,6 +79,10 @@ def _is_everywhere(_: SecretVersion, facts: Facts) -> bool:
     return facts.is_everywhere
 
 
+def _is_former(_: SecretVersion, facts: Facts) -> bool:
+    return facts.is_former
+
+
 EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool]] = {
     # People delete a former version to tidy up, and `delete_version_after` does so by itself.
     (Cause.DELETED, Purpose.ROLLBACK): _was_the_former_version,
@@ -81,6 +90,8 @@ EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool
     # A deploy with it changes nothing, and one without it would change all services (I9).
     (Cause.DELETED, Purpose.RENDER): _is_everywhere,
     (Cause.DESTROYED, Purpose.RENDER): _is_everywhere,
+    # Each finished rotation declares its former version unused. The command warns of that.
+    (Cause.DECLARED_UNUSED, Purpose.COMMAND): _is_former,
     # No deploy can name it any more, and its removal has not retired the value.
     (Cause.REMOVED, Purpose.DEPLOY): _always,
     (Cause.FAILED_ELSEWHERE, Purpose.ROLLBACK): _is_known_to_work,
@@ -88,6 +99,7 @@ EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool
     (Cause.FAILED_ELSEWHERE, Purpose.ROLLOUT): _always,
     (Cause.QUARANTINED, Purpose.ROLLOUT): _always,
     (Cause.QUARANTINED, Purpose.ROLLBACK): _always,
+    (Cause.QUARANTINED, Purpose.COMMAND): _always,
     # The value is valid. The bridge rolls the service back, and switches the alias.
     (Cause.FAILED_ELSEWHERE, Purpose.DEPLOY): _always,
     (Cause.QUARANTINED, Purpose.DEPLOY): _always,
@@ -103,6 +115,16 @@ def withheld(version: SecretVersion, purpose: Purpose, facts: Facts | None = Non
         if is_excepted is None or not is_excepted(version, facts):
             return cause
     return None
+
+
+def is_usable(version: SecretVersion, purpose: Purpose, facts: Facts) -> bool:
+    """Return whether a version is neither withheld nor quarantined for ``facts.service_id``.
+
+    Without a service, only a quarantine for all services counts.
+    """
+    if version.is_quarantined_for(facts.service_id or "") and not facts.is_released:
+        return False
+    return withheld(version, purpose, facts) is None
 
 
 def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:

@@ -51,7 +51,7 @@ from bridge.model.versions.labels import (
     read_by_name,
 )
 from bridge.model.versions.names import rotation_of
-from bridge.model.versions.source import Identity, Source
+from bridge.model.versions.source import Ending, Identity, Source
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
@@ -406,6 +406,16 @@ class SecretVersion:
         record, request = self.records.get(service_id), self.asked
         followed = record and request and moment(record.done) > moment(request.at)
         return None if followed else request
+
+    def answers(self, request: OperatorRequest) -> bool:
+        """Return whether this generation's credential was made after a ``rotate`` request."""
+        if self.identity.version <= (request.to or 0):
+            return False
+        if self.identity.source.ending != Ending.ROTATION:
+            return True  # it is issued when it is mirrored
+        # A static password may be older than its Docker secret. The clocks of Vault and of the
+        # operator may differ, so only the label shows that its role was rotated for the request.
+        return self.asked is not None and (self.asked.do, self.asked.at) == (request.do, request.at)
 
     def without_gone(self, services: Collection[str]) -> SecretVersion:
         """Return the version without the quarantines, records and blocks of removed services.

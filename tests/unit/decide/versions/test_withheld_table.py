@@ -15,7 +15,7 @@ from bridge.model.versions.labels import DEAD, RETIRING
 from tests.support.builders import generation_secret
 
 AT = "2027-01-01T00:00:00Z"
-ROLLOUT, ROLLBACK, RENDER, DEPLOY = Purpose
+ROLLOUT, ROLLBACK, COMMAND, RENDER, DEPLOY = Purpose
 
 
 def version(labels: dict[str, str] | None = None, **changes: Any) -> SecretVersion:
@@ -36,6 +36,7 @@ FAVOURABLE = Facts(service_id="api", had_it=True, is_everywhere=True)
         (version(), Facts(), set(Purpose)),
         (version(unused=AT), FAVOURABLE, set()),
         (version(retired=AT), FAVOURABLE, set()),
+        (version(unused=AT), Facts(is_former=True), {COMMAND}),
         (version({RETIRING: AT}), FAVOURABLE, set()),
         (version({DEAD: "its issuer is revoked"}), FAVOURABLE, set()),
         (version(), replace(FAVOURABLE, ended=True), set()),

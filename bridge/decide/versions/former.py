@@ -1,0 +1,27 @@
+"""Pick the rollback target, for the bridge itself, the command, and the advice to run that."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from bridge.decide.versions.withheld import Facts, Purpose, is_usable
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def rollback_targets(
+    versions: Iterable[SecretVersion],
+    current: SecretVersion,
+    purpose: Purpose,
+    facts_of: Callable[[SecretVersion], Facts],
+) -> list[SecretVersion]:
+    """Return the usable versions before ``current``: newest first, and those that failed last."""
+    sound, failed = [], []
+    for version in versions:
+        facts = facts_of(version)
+        if version.order >= current.order or not is_usable(version, purpose, facts):
+            continue
+        if version.is_sound_for(facts.service_id or ""):
+            sound.append(version)
+        else:
+            failed.append(version)
+    return sound + failed
