@@ -17,10 +17,10 @@ from bridge.errors import Exit
 from bridge.report.log.schema import event_table, field_table, log_schema
 from bridge.report.metrics.definitions import METRICS, Metric
 from bridge.report.policy.engine import haproxy, table
-from bridge.report.remedies import read_page
 from bridge.setup.stack import template
 from docs.man_page import man_page
 from docs.pictures import pictures
+from docs.reason_steps import with_steps
 
 ROOT = Path(__file__).parents[1]
 _GENERATED = "<!-- Made from the code by `make docs`; change it there. -->"
@@ -36,10 +36,9 @@ def pages() -> dict[Path, str]:
         ROOT / "config/log-line.schema.json": json.dumps(log_schema(), indent=2) + "\n",
         ROOT / "docs/reference/log.md": "\n".join(_log()) + "\n",
         ROOT / "docs/reference/configuration.md": "\n".join(_configuration(schema)) + "\n",
-        ROOT / "bridge/report/remedies.json": json.dumps(
-            read_page((ROOT / "docs/reference/reasons.md").read_text()), indent=2
-        )
-        + "\n",
+        ROOT / "docs/reference/reasons.md": with_steps(
+            (ROOT / "docs/reference/reasons.md").read_text()
+        ),
         ROOT / "compose/bridge.yml": template(),
         ROOT / "compose/haproxy.cfg": haproxy(),
         ROOT / "docs/reference/engine-calls.md": "\n".join(_engine_calls()) + "\n",

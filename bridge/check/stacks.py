@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.decide.versions.stack_owned import failing_deploy_warning
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
@@ -62,16 +61,13 @@ def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, list[str]
 
 
 def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
-    """Report the deploys that take an alias away, fail on it, or pass a window because of it."""
+    """Report the deploys that take an alias away, or pass a window because of it."""
     for secret in desired.secrets:
         where = f"secrets.{secret.name}.alias"
         for docker_secret in view.hand_made_under_alias(secret):
             if warning := file_warning(docker_secret):
                 message = f"{warning}. Only then run `vault-bridge adopt {secret.name}`"
                 yield Finding(Level.WARNING, where, message)
-        for alias in view.aliases_of(desired.instance, secret.name):
-            if warning := failing_deploy_warning(alias, view):
-                yield Finding(Level.NOTE, where, warning)
     if desired.rollout.windows:
         for name, aliases in aliases_by_service(desired, view).items():
             if not view.service_by_name[name].exits:

@@ -6,29 +6,46 @@ Every report takes its next step from the fields that are set here, and never fr
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
+from typing import TypeVar
 
 from bridge.decide.context import Context
+from bridge.decide.services.unstarted import steps_for_error
+from bridge.decide.versions.approvals import approval_for
 from bridge.decide.versions.cautions import retry_moves_a_service
 from bridge.decide.versions.commands import former_of, is_rolled_back
+from bridge.decide.versions.content_change import cannot_resync
 from bridge.decide.versions.target import Target
+from bridge.model.advice.step import (
+    ALIAS,
+    BASE64URL,
+    ROTATE_EVERY,
+    Command,
+    OwnSteps,
+    Setting,
+)
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition, Hold, Unrevoked
 from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, State
-from bridge.model.stored.requests import Do
+from bridge.model.stored.requests import Approval, Do
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
+
+_Member = TypeVar("_Member", bound=Hashable)
 
 
 def with_causes(
     conditions: Iterable[Condition],
     targets: Iterable[Target],
-    holds: Iterable[Hold],
+    holds: Sequence[Hold],
     context: Context,
+    notices: Iterable[Hold] = (),
 ) -> Iterator[Condition]:
-    """Yield the conditions with their causes, deadlines and the commands that are of no use."""
+    """Yield the conditions with their causes, deadlines, and the facts on which steps help."""
+    with_steps = grouped((hold.secret, hold) for hold in (*holds, *notices) if hold.steps)
     target_by_name = {target.secret.name: target for target in targets}
     holds_by_name = grouped((hold.secret, hold) for hold in holds if not hold.waits)
     for condition in conditions:
@@ -39,7 +56,23 @@ def with_causes(
             result = _with_revocations(result, own_holds, context.swarm)
         if target and not _is_quiet(condition):
             result = _with_cause(result, target, own_holds, context)
+        if own_steps := _own_steps(condition, with_steps.get(condition.name, ()), context):
+            result = replace(result, own_steps=own_steps)
         yield with_failed_correction(result, own_holds)
+
+
+def _own_steps(
+    condition: Condition, holds: Iterable[Hold], context: Context
+) -> tuple[OwnSteps, ...]:
+    cases = [OwnSteps(hold.reason, hold.service, hold.steps) for hold in holds]
+    for reported in condition.services:
+        steps = reported.steps
+        service = context.swarm.service_by_name.get(reported.name)
+        if service and reported.reason.family == Family.BLOCKED:
+            steps = steps_for_error(service, reported.message)
+        if steps:
+            cases.append(OwnSteps(reported.reason, reported.name, steps))
+    return tuple(dict.fromkeys(cases))
 
 
 def with_stack_files(
@@ -82,21 +115,24 @@ def _with_cause(
     lost = _has_lost_credential(target, swarm)
     if is_endangered and expiry is not None and expiry <= context.now:
         lost = True
+    is_gated = any(hold.reason.family == Family.GATE for hold in holds)
+    approvals = _futile_approvals(target, swarm) if is_gated else ()
     condition = replace(
         condition,
         lost=lost,
         deadline=expiry if is_endangered and not lost else None,
         pause=next((name for name in ("", condition.name) if name in swarm.pauses), None),
-        futile=_shared_set(*_futile_commands(target, swarm)),
+        futile=_shared_set(*_futile_commands(target, swarm), *approvals),
+        configured=_shared_set(*_configured_keys(target.secret)),
     )
     cause = _cause(condition, obstacle, alarm)
     return replace(condition, cause=cause) if cause not in (None, condition.reason) else condition
 
 
 @cache
-def _shared_set(*commands: Do) -> frozenset[Do]:
+def _shared_set(*members: _Member) -> frozenset[_Member]:
     """Return one object for equal sets: there are few of them, and each secret keeps one."""
-    return frozenset(commands)
+    return frozenset(members)
 
 
 def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> Reason | None:
@@ -201,3 +237,27 @@ def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
         yield Do.RESUME
     if not target.secret.leased or swarm.wish_to(Do.ROTATE, name):
         yield Do.ROTATE
+    if cannot_resync(target.secret):
+        yield Do.RESYNC
+
+
+def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
+    """Yield the forms of ``approve`` that would find no version to approve."""
+    plain = Approval(version=0, created="", at="", why="", by="")
+    forms = {
+        Command("approve"): plain,
+        Command("approve", flag="all-waves"): replace(plain, all_waves=True),
+        Command("approve", flag="outside-windows"): replace(plain, outside_windows=True),
+    }
+    for command, terms in forms.items():
+        if approval_for(terms, target.mirrors, swarm) is None:
+            yield command.form
+
+
+def _configured_keys(secret: DesiredSecret) -> Iterator[Setting]:
+    if secret.aliases:
+        yield ALIAS
+    if secret.lease.rotate_every is not None:
+        yield ROTATE_EVERY
+    if secret.content.decode == BASE64URL.value:
+        yield BASE64URL

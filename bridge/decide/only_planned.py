@@ -40,7 +40,7 @@ from bridge.model.vault.view import Unusable
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 
-_MESSAGE = "it is not part of the plan that is carried out: `vault-bridge plan` shows it"
+_MESSAGE = "it is not part of the plan that is carried out"
 
 
 def as_reviewed(world: World, plan: Plan, reviewed: PlanFile) -> World:

@@ -1,4 +1,4 @@
-"""Record and report deploys that named a retired version, and the releases lost to them.
+"""Record and report deploys that named a retired version or none, and the releases lost to them.
 
 The rollout rules repair such a service like any other drift. Without this step nobody would learn
 that the next deploy does it again, or that Swarm has undone a release.
@@ -6,11 +6,13 @@ that the next deploy does it again, or that Swarm has undone a release.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
+from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.step import Services
 from bridge.decide.services.retired import (
     HandMade,
@@ -21,12 +23,20 @@ from bridge.decide.services.retired import (
     retired_use,
 )
 from bridge.decide.versions.target import Target
+from bridge.model.advice.step import (
+    Setting,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import GIVE_ALIAS
+from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
 from bridge.model.stored.stale_deploy import StaleDeploy
-from bridge.model.swarm.service import Service, UpdateState
+from bridge.model.swarm.service import Reference, Service, UpdateState
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import DEPLOY
@@ -41,6 +51,7 @@ class _Case:
 
     service: Service
     target: Target
+    binding: Binding
     context: Context
     hand_made: HandMade
 
@@ -52,7 +63,8 @@ def stale_deploys(targets: Iterable[Target], services: Services, context: Contex
     for target in targets:
         if target.mirrors:
             for rollout in services.users[target.secret.name]:
-                decision = _decide(_Case(rollout.service, target, context, hand_made))
+                binding = rollout.bindings[target.secret.name]
+                decision = _decide(_Case(rollout.service, target, binding, context, hand_made))
                 if decision:
                     decisions.append(decision.about(target.secret.name))
     return total(decisions)
@@ -70,15 +82,84 @@ def _decide(case: _Case) -> Decision | None:
     holds, notices = [], []
     if _is_release_lost(case, deploy):
         reason, message = Reason.RELEASE_ROLLED_BACK, _lost_text(deploy)
-        holds.append(Hold(secret=name, service=service.name, reason=reason, message=message))
+        holds.append(case.binding.held(reason, message))
     warning_ends = moment(deploy.at) + WARNING_LASTS
-    got_alias = bool(case.target.secret.aliases) and not deploy.aliased
-    if now < warning_ends and not got_alias:
-        reason, message = Reason.STALE_DEPLOY, _stale_text(service, deploy)
-        notices.append(Hold(secret=name, service=service.name, reason=reason, message=message))
+    if now < warning_ends and not _is_corrected(case, deploy):
+        steps = () if deploy.named else _steps_for_missing(case)
+        # Until the service is back on a version from before the deploy, the notice explains why.
+        newest = case.target.mirrors[0]
+        is_repair = newest.created < deploy.started and not _has_returned(case, deploy)
+        message = _stale_text(case, deploy)
+        notices.append(
+            case.binding.held(Reason.STALE_DEPLOY, message, waits=is_repair, steps=steps)
+        )
     return Decision(
         chains=one_by_one(note), holds=tuple(holds), notices=tuple(notices), wake=(warning_ends,)
     )
+
+
+def _has_returned(case: _Case, deploy: StaleDeploy) -> bool:
+    finished_at = case.target.mirrors[0].rolled_at(case.service.id)
+    return finished_at is not None and finished_at >= moment(deploy.at)
+
+
+def _is_corrected(case: _Case, deploy: StaleDeploy) -> bool:
+    """Return whether the advice was followed, as far as the swarm and the configuration show."""
+    if not deploy.named:
+        return case.binding.on_alias  # the bridge's own update names the version
+    return bool(case.target.secret.aliases) and not deploy.aliased
+
+
+def _steps_for_missing(case: _Case) -> Steps:
+    """Return the lines that a stack's file lacks, in YAML's flow style."""
+    secret, files = case.target.secret, case.binding.files
+    names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
+    entries, sources = [], []
+    wanted: list[Reference | FileFields] = [*files.references, *files.adds]
+    for file in wanted:
+        source = names.get(file.file, secret.name)
+        sources.append(f"{source}: {{external: true}}")
+        entries.append(_entry(source, file))
+    listed = f"[{', '.join(entries)}]"
+    declared = f"{{{', '.join(dict.fromkeys(sources))}}}"
+    when = "the service still needs the secret"
+    return (
+        GIVE_ALIAS,
+        Step(
+            "add it to the service in the stack's file",
+            Setting("secrets", listed),
+            when=when,
+            then=True,
+        ),
+        Step("declare it at the top level", Setting("secrets", declared), then=True),
+        Step(f"remove {case.service.name} from the `services` of {secret.name}"),
+    )
+
+
+def _entry(source: str, file: Reference | FileFields) -> str:
+    """Return an entry of a service's ``secrets``, without the fields that have their default."""
+    fields = [f"source: {source}"]
+    if file.target and file.target != source:
+        fields.append(f"target: {json.dumps(file.target)}")
+    for key, owner in (("uid", file.uid), ("gid", file.gid)):
+        if owner not in (None, "0"):
+            fields.append(f"{key}: {json.dumps(owner)}")
+    if file.mode not in (None, 0o444):
+        fields.append(f"mode: 0{file.mode:o}")
+    return f"{{{', '.join(fields)}}}"
+
+
+def _taken_away(case: _Case) -> RetiredUse | None:
+    """Return the deploy that has left a service without a file that it had; None if none has."""
+    service, binding = case.service, case.binding
+    if binding.files.references or binding.back or service.update in ROLLED_BACK:
+        return None
+    if any(v.aside_for(service.id) or service.id in v.blocks for v in case.target.own):
+        return None  # the bridge may have rolled it back to a spec without the file
+    had_file = any(version.id in (service.previous or ()) for version in case.target.own)
+    if not (binding.swap and (binding.lost or had_file)):
+        return None
+    return RetiredUse(name="", started=service.update_started or service.written, in_spec=True)
 
 
 def _stored_deploy(case: _Case) -> StaleDeploy | None:
@@ -98,7 +179,7 @@ def _observe(case: _Case, stored: StaleDeploy | None) -> tuple[StaleDeploy | Non
         return deploy, _record_deploy(case, deploy, Reason.RELEASE_ROLLED_BACK)
     if not (service.stack or is_rolled_back_by_swarm(service)):
         return stored, None  # a manual change has no stack file to repeat it
-    use = retired_use(service, case.target, case.context.swarm, case.hand_made)
+    use = retired_use(service, case.target, case.context.swarm, case.hand_made) or _taken_away(case)
     if use is None:
         return stored, None
     if stored is None or _is_another_deploy(case, use, stored):
@@ -149,7 +230,7 @@ def _is_release_lost(case: _Case, deploy: StaleDeploy) -> bool:
 
 def _record_deploy(case: _Case, deploy: StaleDeploy, reason: Reason) -> Annotate:
     service = case.service
-    why = _stale_text(service, deploy)
+    why = _stale_text(case, deploy)
     if deploy.rolled_back:
         why = f"{service.name}: {_lost_text(deploy)}"
     put = {DEPLOY + service.id: deploy.write()}
@@ -157,21 +238,25 @@ def _record_deploy(case: _Case, deploy: StaleDeploy, reason: Reason) -> Annotate
 
 
 def _lost_text(deploy: StaleDeploy) -> str:
+    fault = f"named the retired {deploy.named}" if deploy.named else "lacked the secret"
     return (
-        f"Swarm rolled back a deploy that named the retired {deploy.named}, so none of that"
-        " deploy's changes are in effect"
+        f"Swarm rolled back a deploy that {fault}, so none of that deploy's changes are in effect"
     )
 
 
-def _stale_text(service: Service, deploy: StaleDeploy) -> str:
-    text = f"a deploy at {timestamp(deploy.started)} gave {service.name} the retired {deploy.named}"
+def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
+    effect = f"gave {case.service.name} the retired {deploy.named}"
+    if not deploy.named:
+        effect = f"took {case.target.secret.name} away from {case.service.name}"
+    text = f"a deploy at {timestamp(deploy.started)} {effect}"
     return f"{text}, and Swarm rolled that release back" if deploy.rolled_back else text
 
 
 def with_stale_deploys(conditions: Iterable[Condition], decision: Decision) -> Iterator[Condition]:
     """Yield the conditions with lost releases and warnings, where nothing worse is reported."""
     lost = grouped((h.secret, h) for h in decision.holds if h.reason == Reason.RELEASE_ROLLED_BACK)
-    notices = (notice for notice in decision.notices if notice.reason == Reason.STALE_DEPLOY)
+    notices = [notice for notice in decision.notices if notice.reason == Reason.STALE_DEPLOY]
+    repairs = {notice.secret for notice in notices if notice.waits}
     warnings = grouped((notice.secret, notice.message) for notice in notices)
     for condition in conditions:
         if condition.name in lost:
@@ -179,6 +264,9 @@ def with_stale_deploys(conditions: Iterable[Condition], decision: Decision) -> I
         elif condition.name in warnings and condition.state == State.SYNCED:
             message = "; ".join(warnings[condition.name])
             yield replace(condition, reason=Reason.STALE_DEPLOY, message=message)
+        elif condition.name in repairs and condition.state == State.ROLLING:
+            message = "; ".join((*warnings[condition.name], condition.message))
+            yield replace(condition, cause=Reason.STALE_DEPLOY, message=message)
         else:
             yield condition
 

@@ -64,14 +64,15 @@ def summarise(
     )
     conditions = tuple(map(with_plain_messages, with_stale_deploys(conditions, decision)))
     conditions = tuple(with_stack_files(conditions, decision.notices))
-    conditions = tuple(with_causes(conditions, versions.targets, holds, context))
+    all_notices = (*decision.notices, *changes.values(), *overdue.values())
+    conditions = tuple(with_causes(conditions, versions.targets, holds, context, all_notices))
     names = frozenset(secret.name for secret in context.desired.secrets)
     moving = services.moving or _is_waited_for(wanted, conditions, context)
     return Plan(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
         holds=tuple(map(with_plain_message, holds)),
         conditions=conditions,
-        notices=(*decision.notices, *changes.values(), *overdue.values()),
+        notices=all_notices,
         wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,

@@ -12,16 +12,23 @@ from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
 from bridge.decide.versions.approvals import passes_windows
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
+from bridge.model.advice.step import (
+    Shell,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import Alias, alias_labels
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Kind, Service
-from bridge.model.swarm.stack_files import after_stack_edit
+from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 
@@ -302,30 +309,29 @@ def _unmanaged(targets: Sequence[Target], context: Context) -> Iterator[Hold]:
         own = swarm.aliases_of(context.instance, secret.name)
         for alias in own:
             if (alias.file, alias.name) not in secret.aliases:
-                yield _warning(secret.name, _unconfigured_text(alias))
+                yield _unconfigured_warning(alias)
         for _, name in secret.aliases:
             holder = swarm.secret_by_lower_name.get(name.lower())
             ours = {alias.id for alias in own} | {version.id for version in target.own}
             if holder and holder.id not in ours:
-                yield _warning(
-                    secret.name, _name_taken_text(secret.name, holder.name, holder.id, context)
-                )
+                yield _name_taken_warning(secret.name, holder, context)
 
 
-def _unconfigured_text(alias: Alias) -> str:
-    return (
-        f"{alias.name} is no longer configured as an alias, and keeps its version in use: once no"
-        f" stack names it, `docker secret rm {alias.name}`"
+def _unconfigured_warning(alias: Alias) -> Hold:
+    message = f"{alias.name} is no longer configured as an alias, and keeps its version in use"
+    remove = Shell(("docker", "secret", "rm", alias.name))
+    return _warning(alias.secret, message, (Step("remove it", remove, when="no stack names it"),))
+
+
+def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> Hold:
+    message = (
+        f"the Docker secret {holder.name} is not the bridge's alias, and deploys bring its value"
     )
+    steps = USUAL_STEPS[Reason.ALIAS_UNMANAGED]
+    if context.swarm.may_be_adopted(holder.id, context.instance):
+        steps = (*adoption_steps(holder), *steps)
+    return _warning(secret, message, steps)
 
 
-def _name_taken_text(secret: str, name: str, secret_id: str, context: Context) -> str:
-    message = f"the Docker secret {name} is not the bridge's alias, and deploys bring its value"
-    if context.swarm.may_be_adopted(secret_id, context.instance):
-        advice = f"`vault-bridge adopt {secret}` lets the bridge replace it"
-        return f"{message}: {after_stack_edit(advice, context.swarm.secret_by_id[secret_id])}"
-    return f"{message}: give `alias` another name"
-
-
-def _warning(secret: str, message: str) -> Hold:
-    return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message)
+def _warning(secret: str, message: str, steps: Steps) -> Hold:
+    return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)

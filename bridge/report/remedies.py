@@ -1,32 +1,26 @@
-"""Looks up the remedy for a reason, as written in the reference page of reasons.
-
-``make docs`` generates ``remedies.json`` from ``docs/reference/reasons.md``, so both agree.
-"""
+"""Words the usual steps for a reason, where nothing more is known about the secret."""
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Collection, Iterator, Mapping
-from functools import cache
-from importlib import resources
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
+from bridge.report.next_step import next_step
 
 _ROW = re.compile(r"^\| `(\w+)` \| .+ \| (.+) \|$", re.MULTILINE)
 _LINK = re.compile(r"\[([^\]]+)\]\((?:\.\./)?([^)#]+)[^)]*\)")
 _FOR_KINDS = re.compile(r"((?:`[a-z.]+`(?:, )?)+): ")
 """The prefix of a line that applies only to some source types, see ``DesiredSecret.kind``."""
-_CLAUSE_END = re.compile(r"(?<=[;.]) ")
-_COMMAND = re.compile(r"`vault-bridge (\w+) NAME\b")
 
 Remedies = Mapping[str, Mapping[str, str]]
 """Remedies by reason and source type; the empty source type is the fallback."""
 
 
 def read_page(text: str) -> Remedies:
-    """Parse the remedies from the reference page, omitting reasons that need none.
+    """Parse the remedies from a reference page, for programs. The bridge itself reads none.
 
     Links become the path of the page below ``docs/``.
     """
@@ -42,33 +36,23 @@ def _by_kind(cell: str) -> Iterator[tuple[str, str]]:
             yield kind, "" if advice == "nothing" else advice
 
 
-def remedy(
-    reason: Reason,
-    secret: str,
-    service: str = "",
-    *,
-    kind: str,
-    futile: Collection[str] = (),
-    words: Mapping[str, str] | None = None,
-) -> str:
+def remedy(reason: Reason, secret: str, service: str = "", *, kind: str) -> str:
     """Return the remedy, with this secret's name in its commands; empty if there is none.
 
     Args:
         service: Name of the affected service; empty if there is none, or several.
         kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
-        futile: The commands to leave out, each with its clause.
-        words: The texts for further placeholders, such as ``USER``.
     """
-    by_kind = _remedies().get(reason, {})
-    advice = by_kind.get(kind, by_kind.get("", ""))
-    clauses = [
-        clause
-        for clause in _CLAUSE_END.split(advice)
-        if not any(command in futile for command in _COMMAND.findall(clause))
-    ]
-    texts = {"NAME": secret, "SERVICE": service or "SERVICE", **(words or {})}
-    advice = " ".join(clauses).rstrip(";.")
-    return re.sub(r"\b[A-Z]+\b", lambda word: texts.get(word[0], word[0]), advice)
+    condition = Condition(
+        name=secret,
+        state=State.HELD,
+        reason=reason,
+        message="",
+        vault_version=None,
+        running_version=None,
+        kind=kind,
+    )
+    return next_step(condition, service=service)
 
 
 def remedies_of(
@@ -90,14 +74,4 @@ def remedies_of(
 
 def remedy_of(condition: Condition) -> str:
     """Return the remedy for a secret's innermost cause; ``next_step`` adds pause and deadline."""
-    cause = condition.innermost
-    services = [service.name for service in condition.services if service.reason == cause]
-    service = services[0] if len(services) == 1 else ""
-    return remedy(cause, condition.name, service, kind=condition.kind, futile=condition.futile)
-
-
-@cache
-def _remedies() -> Remedies:
-    text = resources.files("bridge.report").joinpath("remedies.json").read_text(encoding="utf-8")
-    remedies: Remedies = json.loads(text)
-    return remedies
+    return next_step(replace(condition, pause=None, deadline=None, lost=False))

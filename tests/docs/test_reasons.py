@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Owner, Reason, State
 from tests.support.lab import ROOT
 
 _PAGE = (ROOT / "docs/reference/reasons.md").read_text()
@@ -16,6 +16,13 @@ def test_every_reason_is_documented_once_with_what_to_do() -> None:
     others = re.findall(r"^\| `(\w+)` \| [^|]+ \|$", no_action, re.MULTILINE)
     assert sorted([name for name, _ in rows] + others) == sorted(Reason)
     assert [name for name, what_to_do in rows if what_to_do == "nothing"] == []
+
+
+def test_every_reason_is_in_the_section_of_its_owner() -> None:
+    for owner in Owner:
+        section = _PAGE.split(f"\n## {owner.value}\n")[1].split("\n## ")[0]
+        names = re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)
+        assert set(names) == {reason for reason in Reason if reason.owner == owner}
 
 
 def test_every_state_is_documented() -> None:

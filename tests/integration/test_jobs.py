@@ -9,6 +9,7 @@ import pytest
 
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import STACK
+from bridge.report.next_step import next_step
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, SLEEPER
 
@@ -78,7 +79,7 @@ def test_a_migration_that_failed_runs_once_on_the_version_that_repairs_it(lab):
     _create(lab, "migrate", "on-failure", script="grep -q right /run/secrets/db")
     eventually(lambda: (1, "failed") in _runs(lab, "migrate"))
     lab.vault.write(lab.mount, "db", password="right")
-    assert "`kind: job`" in lab.sync().conditions[0].message
+    assert "`kind: job`" in next_step(lab.sync().conditions[0])
     _declare(lab, "migrate", "job")
     assert lab.sync().conditions[0].state == State.SYNCED
     assert [run for run in _runs(lab, "migrate") if run[0] == 2] == [(2, "complete")]
@@ -303,7 +304,7 @@ def test_the_advice_for_a_job_that_keeps_crashing_ends_the_rotation(lab):
     eventually(lambda: states().count("failed") >= 3)
     lab.vault.write(lab.mount, "db", password="right")
     bridge = lab.start()
-    eventually(lambda: "remove it, and deploy it again" in json.dumps(lab.status(code=None)))
+    eventually(lambda: ", and deploy it again" in json.dumps(lab.status(code=None)))
     assert not bridge.lines("unused")
 
     lab.swarm.remove_service(lab.name("migrate"))

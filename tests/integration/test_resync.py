@@ -23,7 +23,7 @@ def test_a_changed_format_is_pending_until_resync(lab: Lab) -> None:
     assert (notice["reason"], notice["secret"]) == ("ContentChanged", name)
     status = lab.status()["db"]
     assert (status["state"], status["reason"]) == ("Synced", "ContentChanged")
-    assert f"vault-bridge resync {name}" in status["message"]
+    assert f"vault-bridge resync {name}" in status["to_do"]
     assert lab.updates(engine, "api") == 1
 
     assert "will be recreated" in lab.cli("resync", name)

@@ -89,10 +89,13 @@ class Site:
         return next(entry for entry in listed if entry["name"] == self.name(service))
 
     def advised_command(self, service):
-        """Return a function that runs the Docker command in a service's message."""
-        eventually(lambda: "`docker " in self.status_of(service)["message"])
-        command = re.search("`docker (.*?)`", self.status_of(service)["message"]).group(1)
+        """Return a function that runs the first Docker command that `status` gives a service."""
+        pattern = rf"`docker (service [^`]*{self.name(service)}\b[^`]*)`"
+        command = eventually(lambda: re.search(pattern, self.to_do()))[1]
         return lambda: self.docker(*command.split())
+
+    def to_do(self):
+        return self.lab.status(code=None)["key"]["to_do"]
 
     def configure(self, bridge, service, **keys):
         self.rollout["services"][self.name(service)] = keys
@@ -172,7 +175,7 @@ def test_every_job_runs_when_it_is_next_due(lab):
     site.write("three")
     wait(lab, *UNUSED)
     (site.runs / "stop").touch()
-    eventually(lambda: "`kind: server`" in site.status_of("api")["message"])
+    eventually(lambda: "`kind: server`" in site.to_do())
     (site.runs / "stop").unlink()
     site.write("four")
     wait(lab, *UNUSED, "--timeout", "10s", code=Exit.HELD)
@@ -196,7 +199,7 @@ def test_a_failing_job_is_reported_although_no_version_is_good(lab):
     assert "awaits the next run" in " ".join(output.split())
     site.force("report", "--replicas", "1")
     eventually(lambda: lab.status(code=None)["key"]["state"] == "Degraded")
-    assert "correct it in Vault" in lab.status(code=Exit.HELD)["key"]["message"]
+    assert "write a corrected value" in lab.status(code=Exit.HELD)["key"]["to_do"]
 
     site.write("two")
     eventually(lambda: site.is_at_zero("report"))

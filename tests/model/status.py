@@ -9,6 +9,7 @@ from bridge.model.cycle.world import World
 from bridge.report.vault_status.documents import INDEX, INTERVAL, SECRETS, Heartbeat
 from bridge.report.vault_status.projection import Projector, project
 from bridge.report.vault_status.verdict import EXIT_CODES, Goal, Instance, Verdict, judge
+from tests.model.wording import messages_hold_no_command, no_advised_key_is_set
 
 _REUSING = Projector()
 """Sees the cycles one after another, as the writer's does."""
@@ -18,6 +19,8 @@ class Status:
     """The documents of a bridge whose writes to Vault take no time."""
 
     def __init__(self, desired: Desired, world: World, plan: Plan) -> None:
+        messages_hold_no_command(plan)
+        no_advised_key_is_set(desired, world, plan)
         projection = project(desired, world, plan)
         assert _REUSING.project(desired, world, plan) == projection, "a stale document was reused"
         self.documents = projection.documents

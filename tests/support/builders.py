@@ -35,6 +35,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
 from bridge.model.versions.labels import GOOD, labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity, Source
+from bridge.report.status.table import words_of
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 
@@ -285,6 +286,11 @@ def leased_world(
     generations = {secret.id: seen(at=at) for secret in secrets}
     generations |= {f"id-{name}": view for name, view in (views or {}).items()}
     return replace(world, vault=replace(world.vault, as_of=at, generations=generations))
+
+
+def shown(plan: Plan) -> str:
+    """Return the messages and the next steps that ``status`` prints."""
+    return "\n".join(words_of(*plan.conditions, holds=plan.holds))
 
 
 def actions_of(plan: Plan, kind: type[_A]) -> list[_A]:

@@ -97,10 +97,12 @@ def wait(
         old_write_warning,
     )
     from bridge.cli.wait.reader import Reader
+    from bridge.runtime.clock import boot_clock
 
     with connect(os.environ) as vault:
         reader = Reader(vault, path, prefixes, instances, lambda line: say(line, err=True))
         goal = reader.goal(version, until_unused=until == "unused")
+        started = boot_clock()
         where = " and ".join(reader.prefixes)
         if warning := old_write_warning(goal):
             say(warning, err=True)
@@ -118,6 +120,6 @@ def wait(
         outcome = {"exit_code": code, "may_revoke": freed_values(verdicts), "results": results}
         print_json(request | written | outcome)
         sys.exit(code)
-    for line in conclusion(goal, verdicts):
+    for line in conclusion(goal, verdicts, boot_clock() - started):
         say(line)
     sys.exit(code)

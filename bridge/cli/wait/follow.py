@@ -77,13 +77,17 @@ def _is_decided(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bo
     return is_held and all(final[key] or verdict.reached for key, verdict in verdicts.items())
 
 
-def conclusion(goal: Goal, verdicts: Verdicts) -> Iterator[str]:
-    """Yield the last lines of ``wait``: the outcome, its causes, and the next steps."""
+def conclusion(goal: Goal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[str]:
+    """Yield the last lines of ``wait``: the outcome, its causes, and the next steps.
+
+    Args:
+        waited: Seconds since ``goal.age`` was taken.
+    """
     subject = goal.subject.replace("the", "The", 1) if goal.is_request else goal.subject
-    if warning := old_write_warning(goal):
+    if warning := old_write_warning(goal, waited):
         yield warning
     if exit_code(verdicts) == Exit.DONE:
-        yield _success_line(subject, goal, verdicts)
+        yield _success_line(subject, goal, verdicts, waited)
         steps = [verdict.to_do for verdict in verdicts.values() if verdict.to_do]
     else:
         yield _failure_line(subject, verdicts)
@@ -95,9 +99,9 @@ def conclusion(goal: Goal, verdicts: Verdicts) -> Iterator[str]:
     yield from (f"To do: {encode.line(step)}" for step in dict.fromkeys(steps))
 
 
-def _success_line(subject: str, goal: Goal, verdicts: Verdicts) -> str:
+def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -> str:
     if goal.current and not goal.is_request:
-        subject += f", written {_when_written(goal)},"
+        subject += f", written {_when_written(goal, waited)},"
     note = f" {_revocation_note(goal, verdicts)}" if goal.until_unused else ""
     return f"{subject} has reached all tasks.{note}"
 
@@ -109,14 +113,14 @@ def _failure_line(subject: str, verdicts: Verdicts) -> str:
     return f"{subject} {outcome}."
 
 
-def old_write_warning(goal: Goal) -> str:
+def old_write_warning(goal: Goal, waited: float = 0.0) -> str:
     """Return the warning that the awaited version may not be the user's; empty if it is recent."""
     if goal.is_recent:
         return ""
     write = f"The request at {goal.path}" if goal.is_request else goal.subject
     return (
-        f"{write} is not recent: it was written {_when_written(goal)}. If you have just written"
-        " one, it has failed or gone to another path: then revoke nothing."
+        f"{write} is not recent: it was written {_when_written(goal, waited)}. If you have just"
+        " written one, it has failed or gone to another path: then revoke nothing."
     )
 
 
@@ -127,9 +131,11 @@ def freed_values(verdicts: Verdicts) -> list[str]:
     return sorted({verdict.frees for verdict in verdicts.values() if verdict.frees})
 
 
-def _when_written(goal: Goal) -> str:
+def _when_written(goal: Goal, waited: float) -> str:
     at = timestamp(moment(goal.wanted.created))
-    return f"at {at}" if goal.age is None else f"{largest_unit(max(goal.age, 0))} ago ({at})"
+    return (
+        f"at {at}" if goal.age is None else f"{largest_unit(max(goal.age + waited, 0))} ago ({at})"
+    )
 
 
 def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:

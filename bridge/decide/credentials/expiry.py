@@ -12,10 +12,14 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.due import standby_of
 from bridge.decide.credentials.stage import Generation, Stage, forced_from
 from bridge.decide.decision import NOTHING, Decision, total
+from bridge.model.advice.step import (
+    Step,
+    Steps,
+)
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Expiry, Reason
+from bridge.model.reasons import Expiry, Owner, Reason
 from bridge.model.text.times import timestamp
 from bridge.model.versions.source import Ending
 
@@ -29,6 +33,7 @@ class _Cause:
 
     text: str
     reason: Reason | None
+    steps: Steps = ()
 
 
 def expiry_alarms(
@@ -111,6 +116,7 @@ def _alarm(
         message=message,
         service=service,
         cause=cause.reason if cause else None,
+        steps=cause.steps if cause else (),
     )
     return Decision(holds=(alarm,))
 
@@ -121,8 +127,9 @@ def _why_stuck(
     """Return why a service cannot escape an expiry without an operator; None if it can."""
     standby = standby_of(generation, context)
     if standby and standby.collides:
-        text = f"Vault rotates {standby.role} at the same time: give both a long `rotation_period`"
-        return _Cause(text, None)
+        text = f"Vault rotates {standby.role} at the same time"
+        step = Step("give both roles a long `rotation_period`", by=Owner.VAULT)
+        return _Cause(text, None, (step,))
     if generation.final:  # no successor would last longer
         is_certificate = generation.mirror.identity.source.ending == Ending.EXPIRY
         return _Cause(generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None)

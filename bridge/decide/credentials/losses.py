@@ -11,6 +11,11 @@ from collections.abc import Sequence
 from bridge.decide.context import Context
 from bridge.decide.credentials.issue import VANISHED_WITHIN, is_new_revocation, recently_vanished
 from bridge.decide.credentials.stage import Generation, why_vanished
+from bridge.model.advice.step import (
+    Command,
+    Step,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -37,9 +42,11 @@ def pause_after_loss(lost: Generation, newest: SecretVersion, context: Context) 
         return None
     message = (
         f"{why_vanished(lost)}; {_describe(losses)} The next generation is made at"
-        f" {timestamp(until)}, or at once with `vault-bridge rotate {newest.secret}`"
+        f" {timestamp(until)}"
     )
-    return Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=message, until=until)
+    reason = Reason.LEASE_UNSTABLE
+    steps = (*USUAL_STEPS[reason], Step("request the next one at once", Command("rotate")))
+    return Hold(secret=newest.secret, reason=reason, message=message, until=until, steps=steps)
 
 
 def repeated_losses(generations: Sequence[Generation], context: Context) -> Hold | None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
+from typing import Literal
 
 from bridge.decide.context import Context
 from bridge.decide.credentials import losses
@@ -36,12 +37,16 @@ from bridge.decide.versions.approvals import successor_passes_windows
 from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target, is_to_be_replaced
+from bridge.model.advice.step import (
+    Command,
+    Step,
+)
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Do, Pause, pause_of, way_to_resume
+from bridge.model.stored.requests import Do, Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, PAUSED
 from bridge.model.swarm.view import SwarmView
@@ -165,7 +170,6 @@ def _pause_hold(
 ) -> Hold | None:
     """Return a hold if a pause keeps a credential from being replaced."""
     name = newest.secret
-    remedy = f"`{way_to_resume(name, context.swarm.pauses)}` lets the bridge replace it"
     request_reason = _request_reason(newest, context.swarm)
     if not live:
         reason, problem = Reason.LEASE_ENDING, "the credential in use is no longer valid"
@@ -178,7 +182,7 @@ def _pause_hold(
         reason, problem = Reason.PAUSED, f"the credential is to be replaced ({due.why})"
     else:
         return None
-    message = f"{pause.text}, and {problem}; {remedy}"
+    message = f"{pause.text}, and {problem}"
     return Hold(secret=name, reason=reason, message=message, cause=Reason.PAUSED)
 
 
@@ -379,9 +383,9 @@ def _after_failure(
         problem = f"{tries} generations failed one after the other"
         if did_not_help:
             problem = f"tasks keep crashing, and {version.docker_name} did not help"
-        message = f"{problem} ({why}): `vault-bridge rotate {name}` tries again"
+        message = f"{problem} ({why})"
         if did_not_help:
-            message += f", as does the bridge at {timestamp(until)}"
+            message += f"; the bridge tries again at {timestamp(until)}"
         wake = until if until < inf else None
         return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message, until=wake)
     message = (
@@ -556,13 +560,13 @@ def _role_in_use_hold(
     message = f"a new generation needs the role {create.role} ({why_needed})"
     if not _is_split(live, swarm):
         return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
-    command = "resume" if rolled_back(live[0]) else "retry"
+    command: Literal["resume", "retry"] = "resume" if rolled_back(live[0]) else "retry"
     older = live[-1].identity.version  # without `--to`, a generation that failed is skipped
-    message += (
-        f": `vault-bridge {command} {name}` moves all services to the newer generation,"
-        f" `vault-bridge rollback {name} --to {older}` to the older one"
+    steps = (
+        Step("move all services to the newer generation", Command(command)),
+        Step("move them all to the older one", Command("rollback", to=older)),
     )
-    return Hold(secret=name, reason=Reason.RETIRING, message=message)
+    return Hold(secret=name, reason=Reason.RETIRING, message=message, steps=steps)
 
 
 def _is_split(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:

@@ -93,7 +93,7 @@ def _unproven_hold(generation: Generation) -> Hold:
     """Return the hold that keeps services from a generation for now."""
     version, unknown = generation.mirror, generation.unknown
     if generation.stage == Stage.PROVISIONAL:
-        message = f"{version.docker_name} waits until its custody is made permanent"
+        message = f"{version.docker_name} waits until the token that owns its lease is extended"
         return Hold(
             secret=version.secret, reason=Reason.CUSTODY_PROVISIONAL, message=message, waits=True
         )

@@ -293,8 +293,7 @@ def _drift_held(case: _Case, binding: Binding) -> Hold | None:
         return None  # deploys are expected to name the alias
     if wanted is None or wanted == binding.current or not wanted.rolled(service.id):
         return None  # it has not left a version that it was rolled to
-    message = f"somebody moved {service.name} away from {wanted.docker_name} (rollout.on_drift):"
-    message += f" `vault-bridge retry {binding.name}` moves it back"
+    message = f"somebody moved {service.name} away from {wanted.docker_name} (rollout.on_drift)"
     return binding.held(Reason.DRIFTED, message)
 
 
@@ -572,12 +571,8 @@ def _needs_approval(case: _Case) -> Iterator[Hold]:
         if binding.urgent:
             case.rollout.add_forced_notice(binding, setting)
         else:
-            yield binding.held(
-                Reason.NEEDS_APPROVAL,
-                f"{case.unapproved} services would be rolled, and {setting}: `vault-bridge approve"
-                f" {binding.name}` lets this go on, and `vault-bridge approve` all that waits"
-                " for it",
-            )
+            message = f"{case.unapproved} services would be rolled, and {setting}"
+            yield binding.held(Reason.NEEDS_APPROVAL, message)
 
 
 def _is_unapproved(binding: Binding, context: Context) -> bool:

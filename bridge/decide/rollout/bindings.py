@@ -14,10 +14,15 @@ from bridge.decide.rollout.rollback import (
     awaits_verdict_of_try,
     no_target_message,
     rollback_target,
+    steps_without_target,
 )
 from bridge.decide.services.files import Files, files_of, obstacle
-from bridge.decide.versions.content_change import how_it_comes
 from bridge.decide.versions.target import Target, is_to_be_replaced
+from bridge.model.advice.step import (
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -27,7 +32,7 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import Allowance, forbidden_change
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import Raw, Swap, moved
-from bridge.model.swarm.stack_files import after_stack_edit
+from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
@@ -123,7 +128,13 @@ class Binding:
         return self.wanted
 
     def held(
-        self, reason: Reason, message: str, *, waits: bool = False, until: float | None = None
+        self,
+        reason: Reason,
+        message: str,
+        *,
+        waits: bool = False,
+        until: float | None = None,
+        steps: Steps = (),
     ) -> Hold:
         """Return a hold or notice about this secret and service."""
         name, service_name = self.name, self.service.name
@@ -134,6 +145,7 @@ class Binding:
             message=message,
             waits=waits,
             until=until,
+            steps=steps,
         )
 
 
@@ -297,14 +309,10 @@ def _bind_forward(
     if missing := _missing_file_message(binding.files, wanted):
         secret = binding.target.secret
         unconfigured = set(binding.files.needs.values()) - secret.content.by_file.keys()
-        advice = (
-            f"list {binding.service.name} below `services`"
-            if unconfigured
-            else how_it_comes(secret)
-        )
+        steps = (Step(f"list {binding.service.name} below `services`"),) if unconfigured else ()
         if binding.target.create and is_to_be_replaced(wanted, secret, swarm):
             return replace(binding, hold=binding.held(Reason.LOOKING_AGAIN, missing, waits=True))
-        return replace(binding, hold=binding.held(Reason.CONTENT_CHANGED, f"{missing}: {advice}"))
+        return replace(binding, hold=binding.held(Reason.CONTENT_CHANGED, missing, steps=steps))
     swap = binding.files.swap(binding.name, wanted.id, wanted.docker_name, wanted.available)
     warning = _templating_warning(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=warning)
@@ -362,12 +370,14 @@ def _bind_rollback(
             files, missing = configured, ""  # the version has only the configured files
     binding = replace(binding, files=files, wanted=version, back=rollback.why)
     if missing:
-        message = f"{current.docker_name} is set aside ({rollback.why}), and {missing}: configure"
-        message += f" the files of {binding.name} as they were then"
-        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message))
+        message = f"{current.docker_name} is set aside ({rollback.why}), and {missing}"
+        step = Step(f"configure the files of {binding.name} as they were then")
+        steps = (step, *USUAL_STEPS[Reason.NO_WAY_BACK])
+        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message, steps=steps))
     if version is None and restore is None:
         message = no_target_message(binding.service, binding.target, current, rollback.why)
-        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message))
+        steps = steps_without_target(binding.service, binding.target, current)
+        return replace(binding, hold=binding.held(Reason.NO_WAY_BACK, message, steps=steps))
 
     if version:
         swap = files.swap(
@@ -389,11 +399,11 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
         if other is None or other.id in own or other.id in swarm.alias_by_id:
             continue
         if other.created > wanted.created:
-            advice = after_stack_edit(f"`vault-bridge adopt {binding.name}` takes it over", other)
             return binding.held(
                 Reason.NOT_OWNED,
                 f"{binding.service.name} has {other.name}, which has no labels of a bridge and is"
-                f" newer than {wanted.docker_name}: {advice}",
+                f" newer than {wanted.docker_name}",
+                steps=adoption_steps(other),
             )
     return None
 
@@ -408,8 +418,7 @@ def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: 
             name = version.docker_name if version else f"the next version of {binding.name}"
             return (
                 f"{present.name} is a template (driver {present.template_driver}), and {name} is"
-                f" taken as it is: `template_driver: {present.template_driver}` keeps templates,"
-                " from the next version that is mirrored on"
+                " taken as it is"
             )
     return ""
 

@@ -5,11 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.rollout.jobs import EITHER_KIND, how_to_run, left_at_zero
+from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.records import REASONS, changed_at
-from bridge.decide.rollout.rollback import undo_advice
+from bridge.decide.rollout.rollback import undo_steps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.failing import fails_after_all
+from bridge.model.advice.step import (
+    Command,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
@@ -70,24 +76,26 @@ def report_exit(rollout: ServiceRollout) -> None:
     """Report a job whose latest run has failed, or a service that may be a stopped server."""
     service = rollout.service
     if not service.is_job:
-        message = f"its tasks have exited with 0, and are not restarted: {EITHER_KIND}"
-        _report_unhealthy(rollout, message)
+        message = "its tasks have exited with 0, and are not restarted"
+        steps = (*either_kind(service), *USUAL_STEPS[Reason.SERVICE_UNHEALTHY])
+        _report_unhealthy(rollout, message, steps)
     elif failed := rollout.history.failed_run():
         _report_unhealthy(rollout, f"its latest run has failed; a task reported: {failed.error}")
 
 
 def report_job_at_zero(rollout: ServiceRollout) -> None:
-    """Name the command that runs a job at 0, and report a start that has run nothing."""
+    """Report a job at 0 with the step that runs it, and a start that has run nothing."""
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.has_count):
         return
     if _is_started_in_vain(service, swarm):
         message = "it was started with `--force`, which runs nothing at 0"
-        _report_unhealthy(rollout, f"{message}: {how_to_run(service, swarm)}")
+        _report_unhealthy(rollout, message, steps_to_run(service, swarm))
     elif note := left_at_zero(service, swarm):
+        steps = steps_to_run(service, swarm)
         for name, condition in rollout.conditions.items():
             if condition.reason == Reason.UP_TO_DATE:
-                rollout.report(name, condition.state, condition.reason, note)
+                rollout.report(name, condition.state, condition.reason, note, steps)
 
 
 def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
@@ -100,7 +108,7 @@ def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
     return bool(job.forced_last or forced_since)
 
 
-def _report_unhealthy(rollout: ServiceRollout, error: str) -> None:
+def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
     """Degrade the secrets that changed last, and those whose version is not good yet."""
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
     last = _changed_last(rollout)
@@ -109,8 +117,8 @@ def _report_unhealthy(rollout: ServiceRollout, error: str) -> None:
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
     for version in versions:
         if version.secret in last or not version.good:
-            message = error + hint + _rollback_advice(rollout, version)
-            rollout.report(version.secret, State.DEGRADED, reason, message)
+            message = error + hint + _unproven_note(rollout, version)
+            rollout.report(version.secret, State.DEGRADED, reason, message, steps)
         else:
             rollout.report(version.secret, State.SYNCED, reason, f"it is unhealthy{hint}")
 
@@ -125,27 +133,16 @@ def _changed_last(rollout: ServiceRollout) -> set[str]:
     return {name for name, at in times.items() if at == latest}
 
 
-def _rollback_advice(rollout: ServiceRollout, version: SecretVersion) -> str:
-    """Return the advice for a service that fails on a candidate without a rollout; else empty."""
-    service, context, name = rollout.service, rollout.context, version.secret
+def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
+    """Say that a failing service has yet to prove a candidate; empty for any other version."""
+    service, context = rollout.service, rollout.context
     if version.good:
         return ""
     if service.is_job and rollout.history.failed_run() and not version.leased:
-        return (
-            f"; no run has worked on {version.docker_name}: if it is the cause, correct it in Vault"
-        )
-    if not fails_after_all(service, version, context.swarm, context.now):
-        return ""
-    text = f"; {version.docker_name} is not good until the service recovers"
-    target = rollout.bindings[name].target
-    for other in target.mirrors:
-        unusable = other.quarantined or other.id in target.ended or target.why_withheld(other)
-        if other.order < version.order and not unusable:
-            return (
-                f"{text}: if it is the cause, `vault-bridge rollback {name}` rolls all services"
-                " back"
-            )
-    return text
+        return f"; no run has worked on {version.docker_name}"
+    if fails_after_all(service, version, context.swarm, context.now):
+        return f"; {version.docker_name} is not good until the service recovers"
+    return ""
 
 
 def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
@@ -196,8 +193,9 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         # Keep the condition: it reports a failure, or an inconsistent read may be hiding one.
         rollout.holds.append(binding.held(Reason.SET_ASIDE, message))
         if condition.reason == Reason.SERVICE_UNHEALTHY:
-            text = f"{condition.message}; {message}; {undo_advice(target, service_id)}"
-            rollout.report(name, State.DEGRADED, condition.reason, text)
+            text = f"{condition.message}; {message}"
+            steps = (*undo_steps(target, service_id), *USUAL_STEPS[condition.reason])
+            rollout.report(name, State.DEGRADED, condition.reason, text, steps)
 
 
 def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
@@ -244,9 +242,10 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
     if chosen is None or current is None or chosen in (current, target.mirrors[0]):
         return
     if (mark := chosen.aside_for(service_id)) and mark.by in FAILURES:
-        advice = f"; {undo_advice(target, service_id)}"
-        if current == target.before_rollback(service_id):
-            advice = f" again, and `vault-bridge resume {binding.name}` undoes the rollback"
         text = f"it could not be rolled back to {chosen.docker_name}: {mark.why}"
-        text += f"; it has {current.docker_name}{advice}"
-        rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text)
+        text += f"; it has {current.docker_name}"
+        steps = undo_steps(target, service_id)
+        if current == target.before_rollback(service_id):
+            text += " again"
+            steps = (Step("undo the rollback", Command("resume")),)
+        rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps)

@@ -3,9 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.advice.step import (
+    Setting,
+    Shell,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import (
+    RENDER_NEXT_RUN,
+)
+from bridge.model.advice.words import in_words
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
@@ -14,16 +26,15 @@ from bridge.model.swarm.view import SwarmView
 QUIET = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
 
-EITHER_KIND = "give it `kind: job` if its work is done, or `kind: server` if it should stay up"
-"""The advice for a service whose tasks have exited, which a job and a dead server both do."""
-
 
 def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Return the hold of a job's change; None if the job has finished, and may be scaled to 0."""
     service, context = rollout.service, rollout.context
     if not service.scales_to_zero:
-        message = f"an update would run {service.name} again; {advice_for_held(service)}"
-        return binding.held(Reason.WOULD_RERUN, message)
+        why, steps = _why_held(service)
+        steps += _one_time_steps(service, binding)
+        message = f"an update would run {service.name} again; {why}"
+        return binding.held(Reason.WOULD_RERUN, message, steps=steps)
 
     history = rollout.history
     changed_at = context.memory.since(service.id, history.changed_at, context.now)
@@ -36,57 +47,101 @@ def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
 
     if crashing := rollout.observed.crashing:
         # Each attempt counts as a change, so the timeout below would never run out.
-        message += f", but {crashing}; if its former version is the cause, remove it, and deploy it"
-        return binding.held(Reason.WOULD_RERUN, f"{message} again after the rollout")
+        when = "its former version is the cause"
+        step = Step(f"remove {service.name}, and deploy it again after the rollout", when=when)
+        steps = (step, Step(f"fix {service.name}"))
+        return binding.held(Reason.WOULD_RERUN, f"{message}, but {crashing}", steps=steps)
 
     overdue_at = changed_at + context.rollout.timeout
     if context.now < overdue_at:
         return binding.held(Reason.WOULD_RERUN, message, waits=True, until=overdue_at)
-    message += ", which has outlasted rollout.timeout; if it never does, give it `kind: server`"
-    return binding.held(Reason.WOULD_RERUN, message)
+    message += ", which has outlasted rollout.timeout"
+    steps = (Step(f"let {service.name} finish"), _declare(service, "server", "it never does"))
+    return binding.held(Reason.WOULD_RERUN, message, steps=steps)
 
 
 def advice_for_held(service: Service) -> str:
     """Return why a service that an update would run again is not scaled to 0, and the remedy."""
+    why, steps = _why_held(service)
+    return f"{why}: {in_words(steps)}"
+
+
+def _why_held(service: Service) -> tuple[str, Steps]:
+    name = service.name
     if service.always_restarts:
-        return "Swarm restarts it, so it never finishes: give it `kind: worker`"
+        return "Swarm restarts it, so it never finishes", (_declare(service, "worker"),)
     if not service.is_job:
-        return f"its tasks have exited with 0: {EITHER_KIND}"
+        return "its tasks have exited with 0", either_kind(service)
     if not service.has_count:
-        return "`rollout.on_finished_job` cannot scale a global job to 0: remove it after its run"
+        step = Step(f"remove {name} after its run", Shell(("docker", "service", "rm", name)))
+        return "`rollout.on_finished_job` cannot scale a global job to 0", (step,)
     if service.may_be_a_server:
-        return f"it has a health check or a port, as a server does: {EITHER_KIND}"
+        return "it has a health check or a port, as a server does", either_kind(service)
+    scale_to_zero = Step(
+        f"let the bridge scale {name} to 0, in its entry below `services`",
+        Setting("on_finished_job", "scale_to_zero"),
+    )
     if service.starts_from_zero:
-        return "set `rollout.on_finished_job: scale_to_zero`, and remove any `hold` of its own"
+        return "`on_finished_job` is `hold` for it", (scale_to_zero,)
 
     cause = "somebody starts it with `--force`" if service.forced else "no deploy starts it"
-    start = run_command(service, service.count)
+    start = _scale(service, service.count)
     if not service.replicated_job:
         # Unlike `scale`, this also runs it if it has finished and still has its count.
-        start = f"docker service update --detach --force --replicas {service.count} {service.name}"
-    return (
-        f"{cause}, so it might never run at a count of 0: start it with `{start}`, and give this"
-        " service `on_finished_job: scale_to_zero`"
+        options = "--detach", "--force", "--replicas", str(service.count)
+        start = Shell(("docker", "service", "update", *options, name))
+    steps = (
+        Step(f"from now on, start {name} with its count", start),
+        replace(scale_to_zero, then=True),
     )
+    return f"{cause}, so it might never run at a count of 0", steps
 
 
-def run_command(job: Service, count: int) -> str:
-    """Return the command that runs a job which is at 0. Docker's names need no quoting."""
-    return f"docker service scale {job.name}={count} --detach"
+def _one_time_steps(service: Service, binding: Binding) -> Steps:
+    """Return the steps that get a held job past this one rotation."""
+    if not service.is_job or service.always_restarts:
+        return ()
+    steps: list[Step] = []
+    if service.has_count and not (service.forced or service.serves):
+        when = "it has finished"
+        steps.append(Step("scale it to 0 for this rotation", _scale(service, 0), when=when))
+    if not service.has_count:
+        listed = f"remove it from the `services` of {binding.name}"
+        steps.append(Step(listed, when="it is listed and no deploy creates it again", then=True))
+    if not binding.on_alias:
+        steps.append(RENDER_NEXT_RUN)
+    return tuple(steps)
+
+
+def either_kind(service: Service) -> Steps:
+    """Return the steps for a service whose tasks have exited, as a job's and a dead server's do."""
+    job = _declare(service, "job", "its work is done")
+    server = _declare(service, "server", "it should stay up")
+    return (job,) if service.declared == ServiceKind.SERVER else (job, server)
+
+
+def _declare(service: Service, kind: str, when: str | None = None) -> Step:
+    return Step(f"declare {service.name} a {kind}", Setting("kind", kind), when=when)
+
+
+def _scale(job: Service, count: int) -> Shell:
+    return Shell(("docker", "service", "scale", f"{job.name}={count}", "--detach"))
 
 
 def left_at_zero(job: Service, swarm: SwarmView) -> str | None:
-    """Return a message that says how to run a job, if the bridge has scaled it to 0."""
+    """Return the message that the bridge has scaled a job to 0; None if it has not."""
     if count_before_scaling(job, swarm) or _allows_no_task(job):
-        return f"the job {job.name} was scaled to 0: {how_to_run(job, swarm)}"
+        return f"the job {job.name} was scaled to 0"
     return None
 
 
-def how_to_run(job: Service, swarm: SwarmView) -> str:
+def steps_to_run(job: Service, swarm: SwarmView) -> Steps:
     """Return the step that runs a job which is at 0."""
     if _allows_no_task(job):
-        return "its `MaxConcurrent` is 0, so deploy its stack again, or create it again"
-    return f"`{run_command(job, count_before_scaling(job, swarm) or 1)}` runs it"
+        text = f"deploy the stack of {job.name} again, or create it again: its `MaxConcurrent` is 0"
+        return (Step(text),)
+    count = count_before_scaling(job, swarm) or 1
+    return (Step(f"run {job.name}", _scale(job, count), when="it is due"),)
 
 
 def _allows_no_task(job: Service) -> bool:

@@ -14,6 +14,14 @@ from typing import Any
 from bridge.decide.versions.former import rollback_targets
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Facts, Purpose, withheld
+from bridge.model.advice.step import (
+    Command,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import ROTATE, USUAL_STEPS
+from bridge.model.advice.words import in_words
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
@@ -267,37 +275,51 @@ def awaits_verdict_of_try(version: SecretVersion, service: Service) -> bool:
 
 
 def no_target_message(service: Service, target: Target, current: SecretVersion, why: str) -> str:
-    """Explain that a service has no rollback target, and what an operator can do."""
+    """Explain that a service has no rollback target."""
     message = f"{current.docker_name} is set aside ({why}), and there is no other version"
     for version in target.mirrors:
         mark = version.asides.get(service.id)
         if version != current and mark and mark.by != By.OPERATOR:
             message += f" that works: {service.name} failed on {version.docker_name} ({mark.why})"
             break
-    advice = (_withheld_advice(target, current), undo_advice(target, service.id))
-    return "; ".join(filter(None, (message, *advice)))
+    if former := _withheld_former(target, current):
+        message += f"; {target.why_withheld(former)}"
+    return message
 
 
-def _withheld_advice(target: Target, current: SecretVersion) -> str:
-    """Name the former version that only an operator may roll back to; empty if there is none."""
+def steps_without_target(service: Service, target: Target, current: SecretVersion) -> Steps:
+    """Return the steps for a service that must leave its version, and has no rollback target."""
+    steps = (*undo_steps(target, service.id), *USUAL_STEPS[Reason.NO_WAY_BACK])
+    if former := _withheld_former(target, current):
+        command = Command("rollback", to=former.docker_name)
+        when = "that value is still valid and safe"
+        steps += (Step(f"return to {former.docker_name}", command, when=when),)
+    return tuple(dict.fromkeys(steps))
+
+
+def _withheld_former(target: Target, current: SecretVersion) -> SecretVersion | None:
+    """Return the former version that only an operator may roll back to, if there is one."""
     for version in target.mirrors:
         sound = not (version.quarantined or version.id in target.ended or version.is_gone)
-        if sound and version.order < current.order and (why := target.why_withheld(version)):
-            command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
-            return f"{why}: only if that value is still valid and safe, `{command}` returns to it"
-    return ""
+        if sound and version.order < current.order and target.why_withheld(version):
+            return version
+    return None
 
 
-def undo_advice(target: Target, service_id: str) -> str:
-    """Return the commands that undo an operator's rollback; empty if there was none."""
-    name = target.secret.name
+def undo_steps(target: Target, service_id: str) -> Steps:
+    """Return the steps that undo an operator's rollback, if there was one."""
     for version in target.mirrors:
         mark = version.asides.get(service_id)
         if version.rolled_back or (mark and mark.by == By.OPERATOR):
             if version.id in target.ended:
-                return f"`vault-bridge rotate {name}` makes a new credential"
+                return (ROTATE,)
             return (
-                f"`vault-bridge resume {name}` lets it have {version.docker_name} again,"
-                f" `vault-bridge rollback {name} --to N` another version"
+                Step(f"let it have {version.docker_name} again", Command("resume")),
+                Step("give it another version", Command("rollback", to="N")),
             )
-    return ""
+    return ()
+
+
+def undo_advice(target: Target, service_id: str) -> str:
+    """Return ``undo_steps`` in words; empty if there was no rollback."""
+    return in_words(undo_steps(target, service_id), target.secret.name)

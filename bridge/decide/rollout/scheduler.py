@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
-from bridge.decide.rollout.jobs import run_command
 from bridge.decide.rollout.records import write_ahead
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.waves import waves_for
@@ -137,8 +136,7 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         why += f"; that ends the pause of somebody else's update ({service.update_message})"
     scales_to_zero = rollout.reruns  # admission lets no other job pass
     if scales_to_zero:
-        why += "; it has finished, and is scaled to 0 so that it does not run again:"
-        why += f" `{run_command(service, service.count)}` runs it"
+        why += "; it has finished, and is scaled to 0 so that it does not run again"
     action = RollService(
         service_id=service.id,
         service_name=service.name,
@@ -181,6 +179,8 @@ def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
                 return Reason.WISHED, f"an operator asked for it by `{request.do}`"
         if any(binding.on_alias for binding in rollout.ready):
             return Reason.ALIAS_SWITCHING, "it leaves the alias, which is about to be switched"
+        if any(binding.lost for binding in rollout.ready):
+            return Reason.DRIFTED, "somebody has taken its file away"
         return Reason.DRIFTED, "it was moved away from the newest version"
     if all(old and old.identity == new.identity for old, new in moves):
         return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"

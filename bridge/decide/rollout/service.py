@@ -9,6 +9,9 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.services.observed import Observed
+from bridge.model.advice.step import (
+    Steps,
+)
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
 from bridge.model.cycle.rollout import RolloutStatus
@@ -133,12 +136,19 @@ class ServiceRollout:
         wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
         return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
 
-    def report(self, secret: str, state: State, reason: Reason, message: str = "") -> None:
+    def report(
+        self, secret: str, state: State, reason: Reason, message: str = "", steps: Steps = ()
+    ) -> None:
         """Set the condition of one secret, replacing any earlier one."""
         current = self.bindings[secret].current
         version = current.identity.version if current else None
         self.conditions[secret] = ServiceCondition(
-            name=self.service.name, version=version, state=state, reason=reason, message=message
+            name=self.service.name,
+            version=version,
+            state=state,
+            reason=reason,
+            message=message,
+            steps=steps,
         )
 
     def hold(self, hold: Hold) -> None:

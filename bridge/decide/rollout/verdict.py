@@ -17,7 +17,7 @@ from bridge.decide.services.trials import (
     has_baked_between_deploys,
     irregular_exits,
 )
-from bridge.decide.services.unstarted import WITHIN_MONITOR, Hindrance, reason_of, swarmed_back
+from bridge.decide.services.unstarted import WITHIN_MONITOR, Hindrance, block_reason, swarmed_back
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
@@ -197,8 +197,8 @@ def judge(failure: Failure) -> None:
                 why = f"Swarm rolled {service.name} back for another version, and this one comes"
                 records.start_over(rollout, version, Reason.SUPERSEDED, f"{why} again")
             case Blameless.NEVER_STARTED:
-                reason, remedy = reason_of(service, failure.start_error)
-                why = f"Swarm rolled the service back ({failure.start_error}): {remedy}"
+                reason = block_reason(failure.start_error)
+                why = f"Swarm rolled the service back ({failure.start_error})"
                 records.block(rollout, version, Hindrance(reason, why), back=True)
                 rollout.hold(binding.held(reason, why))
             case Blameless.TEMPLATE_CHANGED:
@@ -258,8 +258,7 @@ def _blame_service(failure: Failure, change: SecretChange) -> None:
     if change.record.untried:
         message += (
             f"; they are the first ones of {service.name} on {version.docker_name}, which works on"
-            f" others: if it is the cause, `vault-bridge rollback {version.secret}` rolls all"
-            " services back"
+            " others"
         )
     rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)
     acquit_newer(rollout, version, failure.why)

@@ -143,7 +143,7 @@ def _front(
     if stuck:
         condition = example.conditions[name]
         cause = f"{condition.reason}: {condition.message}".removesuffix(": ")
-        why += f" ({cause}); `vault-bridge approve {name} --all-waves` lets the others go on"
+        why += f" ({cause})"
     return _Front(first, waits=not stuck, why=why)
 
 

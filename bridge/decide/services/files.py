@@ -39,6 +39,11 @@ from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import NamedTuple
 
+from bridge.model.advice.step import (
+    Setting,
+    Step,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -410,15 +415,13 @@ def _choose_hand_made(
 
 def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmView) -> Hold:
     version = swarm.mirror_by_id.get(ref.secret_id)
-    owner, advice = "another bridge", ""
+    owner, steps = "another bridge", USUAL_STEPS[Reason.NOT_OWNED]
     if version:
         owner = f"the bridge `{version.instance}`"
-        advice = f". If this bridge was called so before, set `instance: {version.instance}` again"
-    message = (
-        f"{service.name} has {ref.secret_name} of {owner} under the target {ref.target}:"
-        f" take it out of the service, or give another `target`{advice}"
-    )
-    return _hold(service, name, message, Reason.NOT_OWNED)
+        when = "this bridge was called so before"
+        steps += (Step("rename it again", Setting("instance", version.instance), when=when),)
+    message = f"{service.name} has {ref.secret_name} of {owner} under the target {ref.target}"
+    return replace(_hold(service, name, message, Reason.NOT_OWNED), steps=steps)
 
 
 # --- conflicts between files ---------------------------------------------------------------------

@@ -16,7 +16,15 @@ from dataclasses import dataclass
 
 from bridge.decide.services.hung import PATIENCE
 from bridge.decide.services.observed import Observed
+from bridge.model.advice.step import (
+    Setting,
+    Step,
+    Steps,
+)
+from bridge.model.advice.table import RETRY_AT_ONCE, USUAL_STEPS
+from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
 
 LONGEST_START = 5.0
@@ -35,23 +43,23 @@ _NO_IMAGE = re.compile(
 WITHIN_MONITOR = "a task exited with 0, as a worker does, but within `monitor`"
 """Stands for the error of a worker that Swarm rolls back on any version."""
 
-_STOP_FIRST = "set `update_config: {order: stop-first}`"
+_STOP_FIRST = Step("stop the old task first", Setting("update_config", "{order: stop-first}"))
 _NO_NODE = {
-    "host-mode port already in use": (
-        f"a new task needs a node where the port is free: {_STOP_FIRST}, or free the port"
-    ),
+    "host-mode port already in use": (_STOP_FIRST, Step("free the port on a node")),
     "max replicas per node": (
-        f"a new task needs room beside the old ones: {_STOP_FIRST}; or, if the service has no"
-        " writable mount, add a node or raise `max_replicas_per_node`"
+        _STOP_FIRST,
+        Step(
+            "add a node or raise `max_replicas_per_node`", when="the service has no writable mount"
+        ),
     ),
-    "insufficient resources on": "add a node that fits, or lower `resources.reservations`",
-    "cannot fulfill requested CSI": "make its cluster volume available (`docker volume inspect`)",
-    "missing plugin on": "install its volume, network or log driver on a node",
-    "unsupported platform on": "use an image that is built for the nodes' platform",
-    "not available for new tasks": "bring back a node that is down, drained or paused",
-    "scheduling constraints not satisfied": "add a node that fits `placement.constraints`",
+    "insufficient resources on": (Step("add a node that fits, or lower `resources.reservations`"),),
+    "cannot fulfill requested CSI": (Step("make its cluster volume available"),),
+    "missing plugin on": (Step("install its volume, network or log driver on a node"),),
+    "unsupported platform on": (Step("use an image that is built for the nodes' platform"),),
+    "not available for new tasks": (Step("bring back a node that is down, drained or paused"),),
+    "scheduling constraints not satisfied": (Step("add a node that fits `placement.constraints`"),),
 }
-"""The remedy for each filter of Swarm's scheduler; if an error names several, the first counts.
+"""The steps for each filter of Swarm's scheduler; if an error names several, the first counts.
 
 For a task of a global service, the error has these phrases without ``no suitable node``.
 """
@@ -99,9 +107,10 @@ def hindrance_of(
     if not starts.hindered:
         return Hindrance(Reason.CANNOT_START, f"no task was started ({failure})", up)
     error = max(starts.hindered, key=lambda task: task.seen).error
-    reason, remedy = reason_of(service, error)
     tasks_run = "task runs" if up == 1 else "tasks run"
-    return Hindrance(reason, f"{error}; {up} of {service.desired_tasks} {tasks_run}: {remedy}", up)
+    return Hindrance(
+        block_reason(error), f"{error}; {up} of {service.desired_tasks} {tasks_run}", up
+    )
 
 
 def _may_yet_start(service: Service, observed: Observed, blocked: bool, failure: str) -> bool:
@@ -119,21 +128,34 @@ def _may_yet_start(service: Service, observed: Observed, blocked: bool, failure:
     return bool(starts.starting) or not waited
 
 
+def block_reason(error: str) -> Reason:
+    """Return the reason for the error of a task that did not start."""
+    if error.startswith("no suitable node") or any(phrase in error for phrase in _NO_NODE):
+        return Reason.CANNOT_BE_SCHEDULED
+    if _NO_IMAGE.search(error) and not error.startswith(START_FAILED):
+        return Reason.IMAGE_MISSING
+    return Reason.CANNOT_START
+
+
 def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     """Return the reason and the remedy for the error of a task that did not start."""
-    if error == WITHIN_MONITOR:
-        remedy = "make `update_config.monitor` shorter than a run, or set `failure_action: pause`"
-        return Reason.CANNOT_START, remedy
-    remedy = next((remedy for phrase, remedy in _NO_NODE.items() if phrase in error), "")
-    if remedy or error.startswith("no suitable node"):
-        return Reason.CANNOT_BE_SCHEDULED, remedy or "add a node that fits, or make room on one"
-    if _NO_IMAGE.search(error) and not error.startswith(START_FAILED):
-        remedy = (
-            "make the image available to the nodes, or give the service credentials that its"
-            " registry takes (`docker service update --with-registry-auth`)"
+    reason = block_reason(error)
+    return reason, in_words(steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name)
+
+
+def steps_for_error(service: Service, error: str) -> Steps:
+    """Return the steps for a text that quotes a task's error; none if the usual ones fit."""
+    if WITHIN_MONITOR in error:
+        return (
+            Step("make `update_config.monitor` shorter than a run"),
+            Step("let Swarm pause instead", Setting("failure_action", "pause")),
+            RETRY_AT_ONCE,
         )
-        return Reason.IMAGE_MISSING, remedy
-    return Reason.CANNOT_START, f"`docker service ps --no-trunc {service.name}` shows where"
+    for phrase, steps in _NO_NODE.items():
+        if phrase in error:
+            helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
+            return (*helpful, RETRY_AT_ONCE)
+    return ()
 
 
 def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

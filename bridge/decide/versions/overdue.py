@@ -12,6 +12,13 @@ from dataclasses import dataclass
 
 from bridge.decide.versions.content_age import content_dates
 from bridge.decide.versions.target import Target
+from bridge.model.advice.step import (
+    Setting,
+    Step,
+    Steps,
+    Wait,
+)
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -50,8 +57,9 @@ def age_of(target: Target, world: World, now: float) -> Age | None:
     created = timestamp(moment(content.created))
     subject = _subject(used, content)
     message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
-    message = f"{message}; {_remedy(target, used, dates, now - limit)}"
-    return Age(overdue_at, Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message))
+    steps = _steps(target, used, dates, now - limit)
+    notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
+    return Age(overdue_at, notice)
 
 
 def _subject(version: SecretVersion, content: ContentDates) -> str:
@@ -63,10 +71,10 @@ def _subject(version: SecretVersion, content: ContentDates) -> str:
     return f"the content of {name}"
 
 
-def _remedy(
+def _steps(
     target: Target, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
-) -> str:
-    """Return the step that clears the notice.
+) -> Steps:
+    """Return the steps that clear the notice.
 
     Args:
         too_old: Content of this time or before is overdue.
@@ -78,14 +86,13 @@ def _remedy(
     is_current = current.identity.version == target.vault_version
     no_help = is_current and repeated and moment(content.created) <= too_old
     if newer and not no_help:
-        return f"this clears as soon as every task has v{target.vault_version}"
-    if target.secret.leased:
-        return f"`vault-bridge rotate {target.secret.name}` makes another credential"
-    if repeated and content.oldest:
-        return "write a new value in Vault, or give a file that nobody rotates `rotates: false`"
-    if repeated:
-        return "write a new value in Vault"
-    return "write a new version in Vault"
+        return (Step(f"wait until every task has v{target.vault_version}", Wait()),)
+    steps = USUAL_STEPS[Reason.OVERDUE]
+    if repeated and content.oldest and not target.secret.leased:
+        when = "nobody rotates it"
+        exempt = Step(f"exempt the file {content.oldest}", Setting("rotates", "false"), when=when)
+        return (*steps, exempt)
+    return steps
 
 
 def running_content_created(

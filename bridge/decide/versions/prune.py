@@ -231,7 +231,7 @@ def needed_by(versions: Collection[SecretVersion], swarm: SwarmView) -> str:
     with_previous = {s.name for secret_id in ids for s in by_previous.get(secret_id, ())}
     # The engine keeps the previous spec until the next update.
     if with_previous:
-        restored = f"`docker service rollback` of {_listed(with_previous)} would restore it"
+        restored = f"a rollback of {_listed(with_previous)} in Swarm would restore it"
         return f"{restored}; the next update of the service releases it"
     return ""
 

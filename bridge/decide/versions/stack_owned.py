@@ -7,14 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.decide.versions.aliases import restarted_by_deploy
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.allowed import secret_of
 from bridge.model.swarm.service import STACK
-from bridge.model.swarm.stack_files import DEPLOY_ERROR, external_edit
 from bridge.model.swarm.view import SwarmView
 
 
@@ -38,20 +35,3 @@ def stack_releases(instance: str, swarm: SwarmView) -> Iterator[Annotate]:
                 why=f"it leaves the stack {stack}, so that `docker stack rm` keeps it",
                 drop=frozenset({STACK}),
             )
-
-
-def failing_deploy_warning(alias: Alias, swarm: SwarmView) -> str | None:
-    """Warn if an alias has the name that a stack gives a ``file:``, until a deploy has succeeded.
-
-    A deploy that fails on the alias's content leaves no trace in the swarm.
-    """
-    stacks = {service.stack for service in restarted_by_deploy(alias, swarm)}
-    stacks -= {service.stack for service in swarm.services_by_alias.get(alias.id, ())}
-    for stack in sorted(stacks):
-        if alias.name.startswith(f"{stack}_"):
-            key = alias.name.removeprefix(f"{stack}_")
-            return (
-                f"if the stack {stack} still has {key} from a `file:`, its deploys fail with"
-                f" {DEPLOY_ERROR}: {external_edit(alias.name)}"
-            )
-    return None

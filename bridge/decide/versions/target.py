@@ -15,6 +15,11 @@ from dataclasses import dataclass, field, replace
 
 from bridge.decide.versions.former import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
+from bridge.model.advice.step import (
+    Step,
+    Steps,
+    Write,
+)
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Hold
@@ -26,7 +31,7 @@ from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, asked_for
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.verdicts import Verdict
-from bridge.model.swarm.stack_files import after_stack_edit
+from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import instant, timestamp
@@ -521,19 +526,17 @@ def _name_taken(
     instance: str,
     swarm: SwarmView,
 ) -> Hold:
+    steps: Steps = (Step("remove that Docker secret"), Step("write a new version", Write()))
     if holder is None:
         message = f"v{current.version} is not mirrored, since its Docker secret names are taken"
     elif not swarm.may_be_adopted(holder.id, instance):
         message = f"{holder.name} exists, and is another bridge's"
-    elif secret.content.files:
-        message = f"a secret {holder.name} exists without a bridge's labels: write another version"
+        steps = (Step("give the secret another name"), *steps[1:])
     else:
-        advice = after_stack_edit(f"`vault-bridge adopt {secret.name}` takes it over", holder)
-        message = (
-            f"a secret {holder.name} exists without a bridge's labels: where somebody made it by"
-            f" hand, or removed them, {advice}"
-        )
-    return _hold(secret, Reason.NOT_OWNED, message)
+        message = f"a secret {holder.name} exists without a bridge's labels"
+        if not secret.content.files:
+            steps = (*adoption_steps(holder), *steps)
+    return Hold(secret=secret.name, reason=Reason.NOT_OWNED, message=message, steps=steps)
 
 
 def name_holder(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from bridge.model.advice.step import OwnSteps, Setting, Steps
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import Unchecked
@@ -23,6 +24,7 @@ class Hold:
             operator has to act.
         cause: The reason that this hold only follows from, such as a pause behind an expiry.
         version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
+        steps: The next steps, where the usual ones for the reason do not fit.
     """
 
     secret: str
@@ -33,6 +35,7 @@ class Hold:
     waits: bool = False
     cause: Reason | None = None
     version_id: str = ""
+    steps: Steps = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -49,6 +52,7 @@ class ServiceCondition:
         phase: Phase of its rollout, across all its secrets; None if the bridge does not track it.
         is_named: Whether the message names the service already.
         error: The cause of a failure alone, once the service is back on its former version.
+        steps: The next steps, where the usual ones for the reason do not fit.
     """
 
     name: str
@@ -62,6 +66,7 @@ class ServiceCondition:
     phase: Phase | None = None
     is_named: bool = False
     error: str = ""
+    steps: Steps = ()
 
     @property
     def message_with_name(self) -> str:
@@ -178,6 +183,8 @@ class Condition:
         deadline: When the credential in use expires, if its replacement is held up.
         pause: The name under which the secret is paused; empty if all are, None if it is not.
         futile: The commands that would be refused now, or would change nothing.
+        configured: The keys that steps may advise, and that are set already.
+        own_steps: The steps of its holds, notices and services that have their own.
     """
 
     name: str
@@ -203,11 +210,19 @@ class Condition:
     unrevoked: tuple[Unrevoked, ...] = ()
     pause: str | None = None
     futile: frozenset[str] = frozenset()
+    configured: frozenset[Setting] = frozenset()
+    own_steps: tuple[OwnSteps, ...] = ()
 
     @property
     def innermost(self) -> Reason:
         """The reason from which the next step follows."""
         return self.cause or self.reason
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether Vault has a newer version than the oldest one that runs."""
+        running, newest = self.running_version, self.vault_version
+        return running is not None and newest is not None and newest > running
 
     @property
     def running_lease(self) -> LeaseCondition | None:

@@ -10,12 +10,12 @@ from bridge.errors import NOT_UNDERSTOOD
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class StaleDeploy:
-    """A deploy that named a retired version for one service.
+    """A deploy that named a retired version for one service, or none at all.
 
     The label is on the newest version, since the retired one may be pruned at once.
 
     Attributes:
-        named: Name of the retired Docker secret.
+        named: Name of the retired Docker secret; empty if the deploy took the file away.
         started: When the deploy began, by the engine's clock. It identifies the update.
         at: When the bridge noticed it, RFC 3339.
         rolled_back: Whether Swarm rolled this update back.

@@ -154,6 +154,7 @@ class Service:
             has not.
         monitor: Seconds for which the engine watches each new task (``UpdateConfig.Monitor``).
         delay: Seconds that the engine waits between two tasks (``UpdateConfig.Delay``).
+        stops_first: Whether an update stops each task before it starts the next.
         template: Fingerprint of the TaskTemplate, see ``fingerprint``.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets, see
             ``frame_of``.
@@ -218,6 +219,7 @@ class Service:
     forced: bool = False
     forced_last: bool = False
     scheduled: bool = False
+    stops_first: bool = False
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:

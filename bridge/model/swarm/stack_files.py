@@ -5,6 +5,11 @@ A deploy of such a file replaces all labels of the Docker secret, and fails if i
 
 from __future__ import annotations
 
+from bridge.model.advice.step import (
+    Command,
+    Step,
+    Steps,
+)
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK
 
@@ -26,13 +31,17 @@ def file_warning(docker_secret: DockerSecret) -> str | None:
     if not stack:
         return None
     return (
-        f"the stack {stack} wrote {docker_secret.name} from a `file:`. While the stack's file says"
+        f"the stack {stack} once wrote {docker_secret.name} from a `file:`. If its file still says"
         " so, each deploy undoes an adoption, and after a rotation fails with"
         f" {DEPLOY_ERROR}: {external_edit(docker_secret.name)}"
     )
 
 
-def after_stack_edit(advice: str, docker_secret: DockerSecret) -> str:
-    """Return the advice to adopt a Docker secret, preceded by any edit that its stack needs."""
-    warning = file_warning(docker_secret)
-    return f"{warning}. Only then {advice}" if warning else advice
+def adoption_steps(docker_secret: DockerSecret) -> Steps:
+    """Return the steps that adopt a Docker secret, with any edit that its stack needs first."""
+    adopt = Step("let the bridge take it over", Command("adopt"), then=True)
+    stack = docker_secret.labels.get(STACK)
+    if not stack:
+        return (adopt,)
+    when = "it still has one: each deploy would undo the adoption"
+    return Step(f"in the stack {stack}, {external_edit(docker_secret.name)}", when=when), adopt

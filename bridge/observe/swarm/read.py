@@ -449,6 +449,7 @@ def _service(raw: Json) -> Service | None:
         update_message=_message(status.get("Message")),
         update_started=_seconds(status.get("StartedAt")),
         update_completed=_seconds(status.get("CompletedAt")),
+        stops_first=config.get("Order") != "start-first",
         monitor=(config.get("Monitor") or 0) / _NANO or _DEFAULT_MONITOR,
         delay=(config.get("Delay") or 0) / _NANO,
         template=fingerprint(spec),

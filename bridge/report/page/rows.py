@@ -30,7 +30,6 @@ from bridge.report.page.view import (
     TaskCount,
     service_look,
 )
-from bridge.report.remedies import remedy
 from bridge.report.status.aliases import alias_lines
 from bridge.report.status.marks import marks_of
 
@@ -195,11 +194,7 @@ def _service_details(
 ) -> ServiceDetails:
     service = scene.world.swarm.service_by_name.get(condition.name)
     is_healthy = condition.state in {State.SYNCED, State.ROLLING}
-    advice = remedy(
-        condition.reason, secret.name, condition.name, kind=secret.kind, futile=secret.futile
-    )
-    if secret.cause or condition.reason == secret.reason:
-        advice = next_step(secret, service=condition.name)
+    advice = next_step(secret, service=condition.name, cause=secret.cause or condition.reason)
     return ServiceDetails(
         condition=condition,
         tasks=_task_counts(secret.name, service, scene) if service else (),

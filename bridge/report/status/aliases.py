@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from bridge.decide.versions.aliases import restarted_by_deploy
-from bridge.decide.versions.stack_owned import failing_deploy_warning
 from bridge.model.swarm.view import SwarmView
 
 
@@ -19,7 +18,6 @@ class AliasLine:
         version: None for a hand-made value that is no version.
         services: Names of the services whose spec names it, sorted.
         restarts: Names of the services that the next deploy moves back to it, sorted.
-        warning: A reason why that deploy may fail.
     """
 
     name: str
@@ -27,7 +25,6 @@ class AliasLine:
     version: int | None
     services: tuple[str, ...]
     restarts: tuple[str, ...] = ()
-    warning: str | None = None
 
     @property
     def holds(self) -> str:
@@ -42,8 +39,6 @@ class AliasLine:
             parts.append(
                 f"the next deploy that names it restarts {services} regardless of `rollout.windows`"
             )
-        if self.warning:
-            parts.append(self.warning)
         return "; ".join(parts)
 
 
@@ -59,7 +54,6 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
             version=version.identity.version if version else None,
             services=tuple(sorted(service.name for service in services)),
             restarts=tuple(service.name for service in restarted_by_deploy(alias, swarm)),
-            warning=failing_deploy_warning(alias, swarm),
         )
         lines.append(line)
     return tuple(lines)

@@ -27,6 +27,8 @@ from bridge.report.status.table import (
 )
 from bridge.report.terminal.rows import OF_STATE, print_table, print_words
 
+_IN_PART = "set aside in part"  # as JSON has it
+
 
 def _heading(condition: Condition, source: str) -> Text:
     vault = condition.vault_version
@@ -61,9 +63,10 @@ def print_one(
     for line in (*words_of(condition, holds=holds), *unchecked_lines([condition])):
         print_words(line, console)
     print_words("", console)
-    print_table(_version_table(versions, swarm, now), console, spare=("MIRRORED", "USED BY"))
+    spare = "MIRRORED", "USED BY", "MADE IN VAULT"
+    print_table(_version_table(versions, swarm, now), console, spare=spare)
     print_words("", console)
-    print_table(_service_table(condition, now), console)
+    print_table(_service_table(condition, now), console, spare=("ASKED BY", "CHANGED", "REASON"))
     parts = {
         "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
         "Rolls": _roll_lines(versions, swarm),
@@ -112,7 +115,8 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
             ", ".join(file.name for file in version.available.values()) or "(removed)",
             version.identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age(version.created, now)} ago",
-            standing(version) + (", unchanged" if version.content_dates.unchanged else ""),
+            _standing_in_words(version)
+            + (", unchanged" if version.content_dates.unchanged else ""),
             ", ".join(_users(version, swarm)) or "-",
         )
     return table
@@ -126,6 +130,11 @@ def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
     return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
+def _standing_in_words(version: SecretVersion) -> str:
+    is_partial = standing(version) == _IN_PART
+    return "set aside for some" if is_partial else standing(version)
+
+
 def standing(version: SecretVersion) -> str:
     """Return the state of a version, in one or two words."""
     if version.leased and version.leased.ended:
@@ -135,7 +144,7 @@ def standing(version: SecretVersion) -> str:
     if version.leased and version.leased.dead:
         return "dead"
     if version.quarantined:
-        return "set aside" if version.withdrawn else "set aside in part"
+        return "set aside" if version.withdrawn else _IN_PART
     if version.unused:
         return "failed" if version.has_failed else "unused"
     if version.has_failed:

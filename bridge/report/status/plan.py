@@ -19,6 +19,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import grouped
 from bridge.report.next_step import next_step
+from bridge.report.remedies import remedy
 from bridge.report.terminal.rows import (
     DONE,
     FAILED,
@@ -152,7 +153,7 @@ def print_plan(
         *_change_rows(forecast.changes, verbose=verbose),
         *_service_rows(forecast.under_way, forecast, "…"),
         *_waiting_rows(forecast),
-        *_held_rows(forecast.holds, verbose=verbose),
+        *_held_rows(forecast, verbose=verbose),
         *_service_rows(forecast.failed, forecast, "x", FAILED),
         *_notice_rows(forecast),
     ]
@@ -244,18 +245,36 @@ def _waiting_rows(forecast: Forecast) -> Iterator[Row]:
         yield Row("…", condition.name, text)
 
 
-def _held_rows(holds: Iterable[Hold], *, verbose: bool) -> Iterator[Row]:
+def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[Row]:
     """Yield a row for each hold; unless verbose, secrets with the same cause share one."""
     holds_by_cause: dict[tuple[str, ...], list[Hold]] = {}
-    for hold in holds:
+    for hold in forecast.holds:
         subject = (hold.secret, hold.service) if verbose or hold.service else ()
         holds_by_cause.setdefault((hold.reason, hold.message, *subject), []).append(hold)
-    for alike in holds_by_cause.values():
-        yield _hold_row(alike, "!", HELD)
+    yield from _with_steps(holds_by_cause.values(), forecast, "!", HELD)
 
 
 def _notice_rows(forecast: Forecast) -> Iterator[Row]:
-    return (_hold_row([notice], "i") for notice in forecast.notices)
+    return _with_steps(([notice] for notice in forecast.notices), forecast, "i")
+
+
+def _with_steps(
+    groups: Iterable[Sequence[Hold]], forecast: Forecast, mark: str, style: str = ""
+) -> Iterator[Row]:
+    """Yield a row for each group of holds, followed by its steps unless they were given before."""
+    conditions = {condition.name: condition for condition in forecast.conditions}
+    given = {""}
+    for alike in groups:
+        yield _hold_row(alike, mark, style)
+        hold = alike[0]
+        name = "NAME" if alike[1:] else hold.secret
+        to_do = remedy(hold.reason, name, kind="")
+        if condition := conditions.get(hold.secret):
+            cause = hold.cause or hold.reason
+            to_do = next_step(condition, name=name, service=hold.service, cause=cause)
+        if to_do not in given and not hold.waits:
+            given.add(to_do)
+            yield Row(" ", "", f"To do: {to_do}")
 
 
 def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> Row:
@@ -290,17 +309,23 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
         lines += [*_markdown_table(forecast.changes), ""]
     for title, rows in (
         ("Under way", (*_service_rows(forecast.under_way, forecast), *_waiting_rows(forecast))),
-        ("Held", _held_rows(forecast.holds, verbose=False)),
+        ("Held", _held_rows(forecast, verbose=False)),
         ("Failed", _service_rows(forecast.failed, forecast)),
         ("To know", _notice_rows(forecast)),
     ):
-        items = [f"- {markdown_code(row.name)}: {markdown(row.words)}" for row in rows if row.name]
+        items = [_markdown_item(row) for row in rows]
         if items:
             lines += [f"**{title}**", "", *items, ""]
     lines += _remarks(forecast, max_in_flight) or (
         [] if forecast.changes else [_no_changes_line(forecast)]
     )
     return "\n".join(lines).rstrip("\n") + "\n"
+
+
+def _markdown_item(row: Row) -> str:
+    if not row.name:
+        return f"  - {markdown(row.words)}"  # the next step
+    return f"- {markdown_code(row.name)}: {markdown(row.words)}"
 
 
 def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:

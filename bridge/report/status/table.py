@@ -37,6 +37,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "unused": list(condition.unused),
                 "created": _time(condition.created),
                 "cause": condition.innermost,
+                "to_do": "" if condition.state == State.ROLLING else next_step(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
                 "overdue_at": _time(condition.overdue_at),
@@ -117,7 +118,8 @@ def print_status(
     cut = console.is_terminal and not whole and len(conditions) > _MAX_LISTED
     shown = [c for c in conditions if not _is_up_to_date(c)] if cut else conditions
     if shown:
-        spare = ("CHANGED", "AGE", "ENDS", *_EXPIRY_TITLES.values())
+        # The lines below the table repeat each reason and each expiry.
+        spare = ("CHANGED", "AGE", "TTL", *_EXPIRY_TITLES.values(), "REASON", "TASKS")
         print_table(_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
     lines = list(_omitted_lines(len(conditions) - len(shown), len(shown)))
@@ -134,7 +136,7 @@ def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield why ``precheck`` does not watch credentials, and the step of those without another."""
     for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
         yield f"{few([condition.name for condition in alike])}: {why.message}"
-        idle = [c for c in alike if c.state == State.SYNCED and c.reason != Reason.STALE_DEPLOY]
+        idle = [c for c in alike if c.state == State.SYNCED and not next_step(c)]
         if idle and (step := step_for_unchecked(idle[0], name="NAME" if alike[1:] else "")):
             yield f"  To do: {step}"
 
@@ -174,13 +176,13 @@ def _outage_lines(
         yield sentence
 
 
-_EXPIRY_TITLES = {Ending.LEASE: "LEASE", Ending.ROTATION: "ROTATES", Ending.EXPIRY: "EXPIRES"}
+_EXPIRY_TITLES = {Ending.LEASE: "LEASE TTL", Ending.ROTATION: "ROTATES", Ending.EXPIRY: "EXPIRES"}
 """Title of the expiry column, if all credentials become invalid in the same way."""
 
 _EXPIRY_PHRASES = {
-    Ending.LEASE: "lease expires",
-    Ending.ROTATION: "Vault rotates it",
-    Ending.EXPIRY: "certificate expires",
+    Ending.LEASE: "lease expires in {} unless renewed",
+    Ending.ROTATION: "Vault rotates it in {}",
+    Ending.EXPIRY: "certificate expires in {}",
 }
 
 
@@ -189,7 +191,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("SECRET", overflow="fold")
     endings = {lease.ending for condition in conditions for lease in condition.leases}
-    expiry_title = _EXPIRY_TITLES[min(endings)] if len(endings) == 1 else "ENDS"
+    expiry_title = _EXPIRY_TITLES[min(endings)] if len(endings) == 1 else "TTL"
     titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
     titles += [
         *([expiry_title] if endings else []),
@@ -253,7 +255,7 @@ def lease_words(condition: Condition, now: float, *, limits: bool = False) -> li
     for lease in condition.leases:
         parts = _credential_names(lease)
         if lease.expires is not None and lease.expires > now:
-            parts.append(f"{_EXPIRY_PHRASES[lease.ending]} in {largest_unit(lease.expires - now)}")
+            parts.append(_EXPIRY_PHRASES[lease.ending].format(largest_unit(lease.expires - now)))
         step = f"next: {lease.next}"
         if lease.next_at is not None and lease.next_at != lease.expires:
             step += f" in {largest_unit(lease.next_at - now)}"
@@ -336,8 +338,11 @@ class _Message:
         """Whether a next step belongs to the message."""
         if self.secret.reason == Reason.WISHED:
             return False  # the step might repeat the pending request
-        is_stuck = self.state in (State.HELD, State.DEGRADED) and self.text != NOT_ASKED.message
-        return is_stuck or self.reason == Reason.STALE_DEPLOY
+        if self.state == State.ROLLING:
+            return self.secret.cause == Reason.STALE_DEPLOY
+        if self.state == State.SYNCED:
+            return self.secret.state == State.SYNCED and self.reason == self.secret.reason
+        return self.text != NOT_ASKED.message
 
     @property
     def cause(self) -> tuple[str, Reason, State]:

@@ -100,7 +100,9 @@ def former_value(
         return "unchanged"
     if unretired(complete, versions, swarm):
         return "in use"
-    return "unused" if others else "none"
+    # A generation is pruned as soon as its credential has ended, so only the number shows it.
+    had_another = complete.identity.source.leased and complete.identity.version > 1
+    return "unused" if others or had_another else "none"
 
 
 def replaced_number(

@@ -79,6 +79,7 @@ class SecretStatus:
         lost: Whether a service has a credential that no longer works.
         unrevoked: The former credentials that may still work, since their revocation fails.
         unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
+        next_step: The first step of ``to_do`` in a few words; None from an older bridge.
     """
 
     source: str
@@ -113,6 +114,7 @@ class SecretStatus:
     lost: bool = False
     unrevoked: tuple[int, ...] = ()
     unchecked: str | None = None
+    next_step: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -140,6 +142,7 @@ class Row:
     message: str = ""
     to_do: str = ""
     unchecked: str | None = None
+    next_step: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,6 +100,7 @@ def _distrusted(row: Row, state: str, verdict: Verdict, now: float) -> Row:
         summary=verdict.message,
         message="",
         to_do=verdict.to_do,
+        next_step=None,
     )
 
 

@@ -18,13 +18,21 @@ from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment, largest_unit, timestamp
 from bridge.report.terminal.rows import FAILED, HELD, ROLLING, few, print_table, print_words
 from bridge.report.vault_status.documents import Row
-from bridge.report.vault_status.inventory import RUNNING, Listing, code_of, exit_code, rows_of
+from bridge.report.vault_status.inventory import (
+    ABSENT,
+    RUNNING,
+    UNCONFIRMED,
+    Listing,
+    code_of,
+    exit_code,
+    rows_of,
+)
 from bridge.report.vault_status.wording import explained
 
 COLUMNS = ("instance", *(field.name for field in fields(Row)))
 """The columns of CSV, and the keys of a secret in JSON."""
 
-_TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "EXPIRES", "NEXT STEP")
+_TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "REPLACE BY", "NEXT STEP")
 _END_OF_CLAUSE = re.compile(r"[:;,.] | [`(]")
 
 
@@ -70,7 +78,9 @@ def print_listings(listings: Sequence[Listing], console: Console, now: float) ->
     for listing in listings:
         for row in rows_of(listing):
             table.add_row(*(_text(cell, row) for cell in _cells(listing, row, now).items()))
-    print_table(table, console, spare=("NEXT STEP", "SOURCE"))
+    # With one instance its name says nothing. The whole step is below the table.
+    spare = ("SOURCE", *(() if listings[1:] else ("INSTANCE",)), "AGE", "NEXT STEP", "REPLACE BY")
+    print_table(table, console, spare=spare)
     lines = [line for listing in listings for line in _explanations(listing)]
     for line in ["", *lines] if lines else ():
         print_words(line, console)
@@ -118,7 +128,11 @@ def _expiry(row: Row, now: float) -> str:
 
 
 def _next_step(row: Row, now: float) -> str:
-    if row.to_do:
+    if row.next_step:
+        return row.next_step
+    if row.state in (ABSENT, UNCONFIRMED):
+        return "see below" if row.to_do else ""
+    if row.to_do:  # an older bridge has written only the whole text
         lead = _END_OF_CLAUSE.split(row.to_do)[0]
         return re.sub("^for ", "ask ", lead)
     if row.state == State.ROLLING:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from bridge import encode
-from bridge.decide.rollout.jobs import advice_for_held, left_at_zero
+from bridge.decide.advice import next_steps
+from bridge.decide.rollout.jobs import left_at_zero, steps_to_run
 from bridge.decide.versions.use import (
     RECOVERED,
     crash_loop_tasks,
@@ -14,11 +14,13 @@ from bridge.decide.versions.use import (
     unexplained_tasks,
     untried_by,
 )
+from bridge.model.advice.step import Shell, Step, Steps
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import LATELY, Service, Task
+from bridge.model.swarm.service import LATELY, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.report.terminal.rows import few
@@ -29,53 +31,40 @@ class Obstacle:
     """One thing that a rotation waits for.
 
     Attributes:
-        step: The action that the swarm's operators can take; None if they need only wait.
-        holds: Whether the obstacle lasts until they take it.
+        step: ``steps`` in words, for programs; None without any.
+        holds: Whether the obstacle lasts until the swarm's operators act.
+        steps: Their steps.
     """
 
     text: str
     step: str | None = None
     holds: bool = False
+    steps: Steps = field(default=(), kw_only=True)
+
+
+def _obstacle(text: str, *steps: Step, holds: bool = False) -> Obstacle:
+    return Obstacle(text, in_words(steps), holds, steps=steps)
 
 
 def of_services(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
     """Yield the missing services and the jobs, which an ordinary rollout does not update."""
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
-        step = f"deploy {name}, or remove it from the `services` of {condition.name}"
-        yield Obstacle(f"the listed service {name} does not exist", step, holds=True)
+        steps = next_steps(condition, Reason.SERVICE_MISSING, service=name)
+        yield _obstacle(f"the listed service {name} does not exist", *steps, holds=True)
     for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
         if job.state == State.ROLLING:
             yield Obstacle(f"{job.name} is updated and scaled to 0 once it has finished")
-        elif service := swarm.service_by_name.get(job.name):
-            yield _not_updated(service, condition.name, swarm)
+        elif job.name in swarm.service_by_name:
+            text = f"{job.name} is not updated, since that would run it again"
+            steps = next_steps(condition, Reason.WOULD_RERUN, service=job.name)
+            yield _obstacle(text, *steps, holds=True)
 
 
 def of_jobs_at_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
     """Yield the jobs that the bridge has left at 0. They hold up nothing, but must be started."""
     for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
         if note := left_at_zero(job, swarm):
-            yield Obstacle(note)
-
-
-def _not_updated(service: Service, secret: str, swarm: SwarmView) -> Obstacle:
-    text = f"{service.name} is not updated, since that would run it again"
-    if service.scales_to_zero:
-        step = f"let {service.name} finish; if it is no job, give it `kind: server`"
-        return Obstacle(text, step, holds=True)
-    if service.has_count or not service.is_job:
-        step = f"as for {service.name}, {advice_for_held(service)}"
-        if service.is_job and not (service.forced or service.always_restarts or service.serves):
-            scale = encode.shell("docker", "service", "scale", f"{service.name}=0")
-            step += f"; or, for this rotation and once it has finished, `{scale}`"
-        return Obstacle(text, step, holds=True)
-    remove = encode.shell("docker", "service", "rm", service.name)
-    step = f"once {service.name} has finished, `{remove}`, and remove it from the `services` of"
-    step += f" {secret} if it is listed"
-    if not swarm.alias_by_id.keys().isdisjoint(service.docker_ids):
-        step += "; the next deploy creates it again"
-    else:
-        step += "; or deploy its next run with `vault-bridge render`"
-    return Obstacle(text, step, holds=True)
+            yield _obstacle(note, *steps_to_run(job, swarm))
 
 
 def of_untried(
@@ -91,7 +80,7 @@ def of_untried(
         yield Obstacle(f"v{number} awaits the next run of {few(jobs)}", holds=True)
     if names := [service.name for service in at_zero if not service.is_job]:
         text = f"no task has tried v{number}: {few(names)} is scaled to 0"
-        yield Obstacle(text, f"scale {few(names)} up", holds=True)
+        yield _obstacle(text, Step(f"scale {few(names)} up"), holds=True)
 
 
 def of_crash_loop(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -121,17 +110,35 @@ def of_former(
     # The tasks of a node that was removed are orphaned in a moment.
     nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
     for name, node_id in sorted(nodes.items()):
-        remove = encode.shell("docker", "node", "rm", "--force", node_id)
-        step = f"bring the node {name} back; only if it is switched off for good, `{remove}`"
-        yield Obstacle(f"tasks on the node {name}, which is down, may still use it", step)
+        remove = Shell(("docker", "node", "rm", "--force", node_id))
+        yield _obstacle(
+            f"tasks on the node {name}, which is down, may still use it",
+            Step(f"bring the node {name} back"),
+            Step("remove it", remove, when="it is switched off for good"),
+        )
     failures = [] if complete.leased else list(recent_failures(complete, swarm, swarm.as_of))
     if failures:
         names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + LATELY)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
     if others := _other_users(former, swarm):
-        text = f"{few(others)} of the same path has not moved on: `vault-bridge list` says why"
-        yield Obstacle(text)
+        see_why = Step("see why", Shell(("vault-bridge", "list")), by=Owner.WRITER)
+        yield _obstacle(f"{few(others)} of the same path has not moved on", see_why)
+
+
+def of_hand_made(names: Sequence[str], services: Sequence[str]) -> Obstacle:
+    """Return the obstacle of hand-made Docker secrets that services or tasks still use."""
+    text = f"the hand-made {few(sorted(names))} is still used by {few(services) or 'a task'}"
+    if not services:
+        return Obstacle(text)
+    return _obstacle(text, Step("list these services in the secret's `services`"), holds=True)
+
+
+def of_hand_made_aliases(names: Sequence[str], condition: Condition) -> Obstacle:
+    """Return the obstacle of hand-made Docker secrets that have the names of aliases."""
+    text = f"any deploy may bring the hand-made {few(sorted(names))}, which may be the former value"
+    steps = next_steps(condition, Reason.ALIAS_UNMANAGED)
+    return Obstacle(text, in_words(steps, condition.name), holds=True, steps=steps)
 
 
 def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:

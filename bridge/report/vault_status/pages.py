@@ -48,11 +48,13 @@ def row_of(name: str, status: SecretStatus) -> Row:
         message=_shortened(mask_stored_text(status.error or status.message)),
         to_do=status.to_do,
         unchecked=status.unchecked,
+        next_step=status.next_step,
     )
 
 
 def unresolved_row(condition: Condition) -> Row:
     """Return the row of a failing tree, or of a name that a service asks for in vain."""
+    steps = advice.VaultReader(condition).advice()
     return Row(
         secret=condition.name,
         state=condition.state,
@@ -60,7 +62,8 @@ def unresolved_row(condition: Condition) -> Row:
         overdue=False,
         summary=f"it is not mirrored ({condition.reason})",
         message=_shortened(condition.message),
-        to_do=advice.to_do(condition, None, None),
+        to_do=steps.to_do,
+        next_step=steps.next_step,
     )
 
 

@@ -45,6 +45,7 @@ from bridge.report.vault_status.documents import (
     TreeEntry,
     Version,
 )
+from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
 
@@ -343,11 +344,23 @@ class _Secret:
                 yield _path(source)
 
     def status(self, plan: Plan, hand_made: Sequence[DockerSecret]) -> SecretStatus:
-        """Return the secret's document. A hand-made version in use may hold the former value."""
-        status, users = self._status(plan), self.world.swarm.services_by_secret
+        """Return the secret's document."""
+        status, waits_for = self._with_hand_made(*self._status(plan), hand_made)
+        reader = advice.VaultReader(
+            self.condition, self.desired, self._restorable_version(), self.requests
+        )
+        awaited = [obstacle.steps for obstacle in waits_for[: wording.MAX_OBSTACLES]]
+        steps = reader.advice({hold.reason for hold in self.holds}, awaited)
+        return replace(status, to_do=steps.to_do, next_step=steps.next_step)
+
+    def _with_hand_made(
+        self, status: SecretStatus, waits_for: list[Obstacle], hand_made: Sequence[DockerSecret]
+    ) -> tuple[SecretStatus, list[Obstacle]]:
+        """Account for hand-made versions in use, which may hold the former value."""
+        users = self.world.swarm.services_by_secret
         aliases = self.world.swarm.hand_made_under_alias(self.desired) if self.desired else []
         if not (hand_made or aliases):
-            return status
+            return status, waits_for
         hand_made = list({secret.id: secret for secret in (*hand_made, *aliases)}.values())
         left_behind = sorted(
             {service.name for secret in hand_made for service in users.get(secret.id, ())}
@@ -356,18 +369,17 @@ class _Secret:
         if status.before_since == "unused":
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
-            return status
+            return status, waits_for
+        obstacle = obstacles.of_hand_made([secret.name for secret in hand_made], left_behind)
         if aliases and not left_behind:
-            summary, to_do = wording.not_an_alias(
-                [secret.name for secret in aliases], self.condition
-            )
-            return replace(status, rollout="held", summary=summary, to_do=to_do)
-        summary, to_do = wording.left_behind([secret.name for secret in hand_made], left_behind)
-        return replace(
-            status, rollout="held" if left_behind else "idle", summary=summary, to_do=to_do
+            names = [secret.name for secret in aliases]
+            obstacle = obstacles.of_hand_made_aliases(names, self.condition)
+        status = replace(
+            status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
         )
+        return status, [obstacle]
 
-    def _status(self, plan: Plan) -> SecretStatus:
+    def _status(self, plan: Plan) -> tuple[SecretStatus, list[Obstacle]]:
         condition, swarm = self.condition, self.world.swarm
         complete = self._complete_version(plan)
         kv_version = _current_kv_version(self.rotate_on or self.source, self.world.vault)
@@ -408,10 +420,9 @@ class _Secret:
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
         )
-        return wording.with_obstacles(self._with_words(status, current), waits_for)
+        return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
 
-    def _with_words(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
-        """Return the document with its summary and its next step."""
+    def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
         reason = condition.cause or self.cause or self._hold_reason() or condition.reason
         in_use = [v.identity.version for v in reversed(self.versions) if v.id in swarm.live_ids]
@@ -421,14 +432,7 @@ class _Secret:
         summary += (
             wording.overdue(status) + wording.still_valid(status) + wording.warnings(condition)
         )
-        to_do = advice.to_do(
-            condition,
-            self.desired,
-            self._restorable_version(),
-            holds={hold.reason for hold in self.holds},
-            requests=self.requests,
-        )
-        return replace(status, summary=summary, to_do=to_do)
+        return replace(status, summary=summary)
 
     def _error(self) -> str:
         """Return the cause alone of the failure that the secret's message is about, if any."""
@@ -465,7 +469,7 @@ class _Secret:
 
     def _obstacles(
         self, current: SecretVersion | None, reached: SecretVersion | None
-    ) -> list[obstacles.Obstacle]:
+    ) -> list[Obstacle]:
         swarm = self.world.swarm
         waits_for = list(obstacles.of_services(self.condition, swarm))
         if current and self.desired and self.condition.state == State.SYNCED:
@@ -500,7 +504,7 @@ class _Secret:
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None
 
-    def _rollout(self, waits_for: Sequence[obstacles.Obstacle]) -> Rollout:
+    def _rollout(self, waits_for: Sequence[Obstacle]) -> Rollout:
         parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
         moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
         if moving or self.cause == Reason.NEW_VERSION:

@@ -338,7 +338,10 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
     if complete and status.rollout == "held" and not goal.until_unused:
         return Verdict(Result.DONE, status.summary)
     message = f"v{goal.wanted.version} is superseded: {status.summary}"
-    return Verdict(Result.HELD, message, "wait for the current version: leave out --version")
+    to_do = "wait for the current version: leave out --version"
+    if goal.current is None:  # a role's path needs the number
+        to_do = f"wait for the newest credential: --version {status.vault_version}"
+    return Verdict(Result.HELD, message, to_do)
 
 
 def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:

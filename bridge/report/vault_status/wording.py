@@ -6,7 +6,6 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bridge import encode
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.text.engine_phrases import in_plain_words
@@ -14,7 +13,7 @@ from bridge.report.terminal.rows import few
 from bridge.report.vault_status.advice import OPERATORS
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
-from bridge.report.vault_status.obstacles import Obstacle
+from bridge.report.vault_status.obstacles import Obstacle, of_hand_made, of_hand_made_aliases
 
 _FORMER = {
     "none": "",
@@ -25,8 +24,7 @@ _FORMER = {
 _OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. It is back on \S+\.", re.DOTALL
 )
-_MAX_OBSTACLES = 5
-_NAMED_BY_OBSTACLES = (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
+MAX_OBSTACLES = 5
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
     Reason.PAUSED: "further rollouts are paused",
@@ -157,31 +155,25 @@ def still_valid(status: SecretStatus) -> str:
 
 
 def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
-    """Add the obstacles to the summary, and their steps to ``to_do``."""
-    if not obstacles:
-        return status
-    shown, hidden = obstacles[:_MAX_OBSTACLES], len(obstacles[_MAX_OBSTACLES:])
+    """Add the obstacles to the summary, and their steps to a ``to_do`` that is empty."""
+    shown, hidden = obstacles[:MAX_OBSTACLES], len(obstacles[MAX_OBSTACLES:])
     texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
-    to_do = status.to_do
-    steps = [obstacle.step for obstacle in shown if obstacle.step]
-    # The step for a hold or a failure comes first; that for a mere warning comes last.
-    is_stuck = status.state in (State.HELD, State.DEGRADED)
-    if steps and (
-        not (is_stuck and to_do) or (status.cause or status.reason) in _NAMED_BY_OBSTACLES
-    ):
-        to_do = f"{OPERATORS}: {'; '.join(steps)}"
+    to_do = status.to_do or _for_operators(shown)
     return replace(status, summary="; ".join((status.summary, *texts)), to_do=to_do)
+
+
+def _for_operators(obstacles: Sequence[Obstacle]) -> str:
+    steps = [obstacle.step for obstacle in obstacles if obstacle.step]
+    return f"{OPERATORS}: {'; '.join(steps)}" if steps else ""
 
 
 def left_behind(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
     """Return summary and next step while hand-made Docker secrets are in use."""
-    text = f"the hand-made {few(sorted(hand_made))} is still used by {few(services) or 'a task'}"
-    step = f"{OPERATORS}: list these services in the secret's `services`"
-    return text, step if services else ""
+    obstacle = of_hand_made(hand_made, services)
+    return obstacle.text, _for_operators([obstacle])
 
 
 def not_an_alias(names: Sequence[str], condition: Condition) -> tuple[str, str]:
     """Return summary and next step while hand-made Docker secrets have the names of aliases."""
-    text = f"any deploy may bring the hand-made {few(sorted(names))}, which may be the former value"
-    adopt = encode.shell("vault-bridge", "adopt", condition.name)
-    return text, f"{OPERATORS}: `{adopt}`, or give `alias` another name"
+    obstacle = of_hand_made_aliases(names, condition)
+    return obstacle.text, _for_operators([obstacle])

@@ -17,7 +17,7 @@ ONCE = {"runs_once": True, "stack": "shop"}
 @pytest.mark.parametrize(
     ("has", "fields", "level", "text"),
     [
-        ("db", ONCE, Level.WARNING, "`rollout.on_finished_job: scale_to_zero`"),
+        ("db", ONCE, Level.WARNING, "`on_finished_job: scale_to_zero`"),
         ("db", {"completed": True}, Level.WARNING, "`kind: job`"),
         ("db", ONCE | {"forced": True}, Level.WARNING, "--force --replicas 1 migrate`"),
         ("db", ONCE | {"scales_to_zero": True, "scheduled": True}, Level.NOTE, "swarm-cronjob"),

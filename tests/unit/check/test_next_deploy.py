@@ -41,17 +41,13 @@ def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
     assert "restarts api, migrate" in str(line)
 
 
-@pytest.mark.parametrize(
-    ("alias", "has", "warns"),
-    [("shop_pw", "db_v2", True), ("shop_pw", "shop_pw", False), ("pw", "db_v2", False)],
-)
-def test_the_deploy_that_fails_on_a_file_is_explained_until_one_succeeds(alias, has, warns):
-    swarm = _swarm(alias, service_of("api", has, stack="shop"))
-    texts = [finding.message for finding in check_aliases(_desired(alias, "api"), swarm)]
+@pytest.mark.parametrize("has", ["db_v2", "shop_pw"])
+def test_an_alias_with_the_prefix_of_a_stack_is_no_sign_of_a_file(has):
+    swarm = _swarm("shop_pw", service_of("api", has, stack="shop"))
+    texts = [finding.message for finding in check_aliases(_desired("shop_pw", "api"), swarm)]
     texts += map(str, alias_lines("db", swarm, "default"))
-    explained = [text for text in texts if "only updates to Labels" in text]
-    assert len(explained) == 2 * warns
-    assert all("`name: shop_pw`" in text for text in explained)
+    assert texts
+    assert [text for text in texts if "`file:`" in text] == []
 
 
 def test_a_secret_that_a_stack_wrote_needs_the_edit_before_adopt():

@@ -23,7 +23,11 @@ NOTHING = Plan(chains=(), holds=(), conditions=())
     [
         (service_of("api", "db_v1"), True, "services refer to it: api"),
         (IDLE, True, "it is used by unfinished tasks of api"),
-        (replace(IDLE, previous=frozenset({"id-db_v1"})), False, "rollback` of api would restore"),
+        (
+            replace(IDLE, previous=frozenset({"id-db_v1"})),
+            False,
+            "rollback of api in Swarm would restore",
+        ),
         (IDLE, False, ""),
     ],
 )

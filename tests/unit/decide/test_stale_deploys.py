@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
+import yaml
 
 from bridge.decide.forecast import foresee
 from bridge.errors import Exit
+from bridge.model.configuration.desired import FileFields
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Memory
@@ -19,6 +22,7 @@ from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import ALLOWED, DELETION, DEPLOY, ENDED, GOOD, ROLL, UNUSED
+from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import facts_of
 from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
 from bridge.report.status.exits import exit_code
@@ -36,6 +40,7 @@ from tests.support.builders import (
     plan_of,
     secret_of,
     service_of,
+    shown,
     task_of,
     wanted,
     world_of,
@@ -196,7 +201,6 @@ def test_a_release_that_failed_on_the_current_version_is_not_blamed_on_a_retired
         secret_of(1),
         secret_of(1, labels={DELETION: "destroyed", ALLOWED: "destroyed"}),
         secret_of(1, labels={DELETION: "destroyed", **rolled(NOW - 50)}),
-        foreign("other"),
     ],
 )
 def test_a_version_that_is_not_retired_or_that_the_bridge_gave_is_no_stale_deploy(former):
@@ -279,3 +283,41 @@ def test_a_tool_that_deploys_every_two_minutes_causes_no_storm(ending, topics):
         sent += messages
     assert [message.event for message in sent] == topics
     assert all("alias: true" in message.body for message in sent)
+
+
+ALIASED = desired_of(secrets=[replace(wanted("db", "api"), aliases=(("", "db"),))])
+
+
+@pytest.mark.parametrize("has_alias", [False, True])
+def test_an_alias_is_advised_only_if_the_secret_has_none(has_alias):
+    shop = Shop()
+    shop.desired = ALIASED if has_alias else shop.desired
+    shop.deploy()
+    assert shop.cycle() == [STALE]
+    advice = next_step(shop.plan.conditions[0], cause=Reason.STALE_DEPLOY)
+    assert "name the alias" in advice
+    assert ("`alias: true`" in advice) is not has_alias
+
+
+def test_a_deploy_that_lacks_the_secret_is_reported_with_the_missing_lines():
+    shop = Shop(foreign("other"))
+    fields = FileFields(target="pw", uid="70", mode=0o400)
+    shop.desired = desired_of(secrets=[wanted("db", "api", file=fields)])
+    shop.deploy()
+    assert shop.cycle() == [STALE]
+    assert "took db away from api" in shown(shop.plan)  # already while the file is put back
+    lines = re.findall("`(secrets: .*?)`", shown(shop.plan))
+    assert [yaml.safe_load(line)["secrets"] for line in lines] == [
+        [{"source": "db", "target": "pw", "uid": "70", "mode": 0o400}],
+        {"db": {"external": True}},
+    ]
+    shop.repair()
+    assert (shop.cycle(), shop.standing) == ([], WARNED)
+    assert "To do" in shown(shop.plan)
+
+
+def test_a_service_that_never_had_the_secret_has_lost_nothing():
+    shop = Shop(foreign("other"))
+    shop.labels = {}
+    shop.deploy()
+    assert shop.cycle() == []

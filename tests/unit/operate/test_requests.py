@@ -20,7 +20,7 @@ from bridge.model.stored.requests import Do
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import EVERYTHING
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import FAILED, GOOD, SHAPE, UNUSED
+from bridge.model.versions.labels import DELETION, FAILED, GOOD, SHAPE, UNUSED
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.operate import follow as follow_module
@@ -339,3 +339,13 @@ def test_forget_warns_if_the_leader_has_another_configuration() -> None:
         cast("Swarm", _Scene(GOOD_ONE).swarm), desired_of(secrets=[leased("api", name="x")])
     )
     assert "The bridge on m1 has another configuration" in operator.forget("db", "")
+
+
+def test_a_deleted_version_is_a_rollback_target_only_by_name() -> None:
+    deleted = GOOD_ONE | {DELETION: "deleted"}
+    assert "to version 1 of db" in _Scene(GOOD_ONE, deleted, {}).operator.rollback("db", None, "")
+    operator = _Scene(deleted, {}).operator
+    with pytest.raises(WishRefused) as refusal:
+        operator.rollback("db", None, "")
+    assert "--to db_v1`" in refusal.value.hint
+    assert "is deleted in Vault" in operator.rollback("db", "db_v1", "")

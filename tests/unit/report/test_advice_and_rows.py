@@ -74,7 +74,7 @@ def instance_of(**fields):
 )
 def test_a_request_is_named_only_where_requests_are_on(reason, fields):
     advice = to_do(held(reason), wanted("db"), 1, requests=REQUESTS)
-    assert commands(advice)[-1] == f"{PUT} {fields}"
+    assert [command for command in commands(advice) if "command=" in command] == [f"{PUT} {fields}"]
     assert "command=" not in to_do(held(reason), wanted("db"), 1)
 
 

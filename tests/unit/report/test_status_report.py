@@ -43,7 +43,7 @@ def test_a_narrow_terminal_loses_columns_and_no_part_of_a_name() -> None:
     assert max(map(len, narrow)) <= 80
     assert any(line.startswith("billing_invoice_signing_key ") for line in narrow)
     assert narrow[0].split() == ["SECRET", "VAULT", "RUNNING", "STATE", "REASON", "TASKS"]
-    assert wide[0].split()[6:] == ["CHANGED", "ENDS", "AGE"]
+    assert wide[0].split()[6:] == ["CHANGED", "TTL", "AGE"]
     assert lines(scenes.failed(), 0)[0].split() == wide[0].split()
 
 
@@ -103,7 +103,7 @@ def test_one_secret_fits_on_a_narrow_terminal() -> None:
     console = Console(file=out, width=80, force_terminal=True, color_system=None, highlight=False)
     print_one(condition, report.world.swarm, "production", console, NOW)
     shown = out.getvalue()
-    assert "set aside in part" in shown
+    assert "set aside for some" in shown
     assert "2027-01-15T07:50:00Z" in shown
     assert re.search(r"^  v\d+ on \S+: failed 2027-", shown, re.MULTILINE)
     assert max(map(len, map(str.rstrip, shown.splitlines()))) <= 80

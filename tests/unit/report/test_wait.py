@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from bridge.cli.wait.environment import find_token
-from bridge.cli.wait.follow import exit_code, follow
+from bridge.cli.wait.follow import conclusion, exit_code, follow
 from bridge.config import load
 from bridge.errors import ConfigError, LoginRefused, VaultUnreachable
 from bridge.model.configuration.desired import Content, Format, Grant, Tree
@@ -395,3 +395,37 @@ def test_a_window_that_opens_before_the_timeout_is_waited_for(timeout, waits, pa
 
     verdicts = follow(poll, timeout, lambda _: None, lambda: sum(slept), slept.append)
     assert exit_code(verdicts) == (0 if waits and not paused else 3)
+
+
+def test_a_former_credential_that_was_pruned_is_still_named():
+    desired = desired_of(secrets=[leased("api")])
+    for number, former in ((1, "none"), (2, "unused")):
+        world = leased_world([generation_secret(number)], [service_of("api", f"db_v{number}")])
+        status = project(desired, world, plan_of(desired, world)).documents["secrets/db"]
+        assert status.former == former
+
+
+def test_a_superseded_generation_is_answered_with_the_number_to_wait_for():
+    desired = desired_of(secrets=[leased("api")])
+    world = leased_world([generation_secret(2)], [API])
+    documents = project(desired, world, plan_of(desired, world)).documents
+    status = documents["secrets/db"]
+    instance = Instance(
+        folder="f",
+        heartbeat=BEAT,
+        age=0,
+        answered=True,
+        index=documents["index"],
+        secrets={"db": status},
+    )
+    assert judge(Goal(status.source, Version(1, ""), None), instance)["db"].to_do.endswith(
+        "--version 2"
+    )
+    assert judge(Goal(status.source, Version(2, ""), None), instance)["db"].result == Result.DONE
+
+
+def test_the_age_of_a_write_includes_the_wait():
+    version = Version(2, created(2))
+    goal = Goal("kv/db", version, version, age=6.0)
+    (line,) = conclusion(goal, {("default", "db"): Verdict(Result.DONE, "")}, waited=191.0)
+    assert "written 3m ago" in line

@@ -32,6 +32,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import END_NOW
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import Service
@@ -43,8 +44,9 @@ from bridge.model.versions.documents import (
     StaticRole,
     Unreadable,
 )
-from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, RETIRING, ROLE, labels_of
+from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, PREFIX, RETIRING, ROLE, labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.report.next_step import next_step
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
@@ -376,7 +378,7 @@ def test_a_split_pair_is_held_with_the_commands_that_join_it() -> None:
     services = service_of("api", "db_v1"), service_of("web", "db_v2")
     plan = planned(replace(observed, swarm=replace(observed.swarm, services=services)))
     assert not issues(plan)
-    assert any("`vault-bridge retry db`" in hold.message for hold in plan.holds if not hold.waits)
+    assert "`vault-bridge retry db`" in next_step(plan.conditions[0], cause=Reason.RETIRING)
 
 
 def test_the_free_role_is_next_where_only_a_failed_generation_is_in_use() -> None:
@@ -385,3 +387,28 @@ def test_the_free_role_is_next_where_only_a_failed_generation_is_in_use() -> Non
     secrets = (replace(secret, labels={**secret.labels, **mark}) for secret in made)
     observed = world({"a": 2 * DAY, "b": 3 * DAY}, *secrets, on="db_v1")
     assert issues(planned(observed)) == [("a", True, Reason.NEW_GENERATION)]
+
+
+def test_a_password_that_vault_had_set_before_answers_no_rotate():
+    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - 2), to=1, at_once=True)
+    ages, wishes = {"a": 50.0, "b": DAY}, {"db": request}
+    first = password(1, "a", DAY, **{AT_ONCE.removeprefix(PREFIX): END_NOW})
+    (mirrored,) = actions_of(planned(world(ages, first, on="db_v1", wishes=wishes)), MintGeneration)
+    assert not mirrored.rotate  # services are locked out, so they get Vault's password first
+
+    second = password(2, "a", 50.0)
+    second = replace(second, labels={**second.labels, **mirrored.labels})
+    plan = planned(world(ages, second, on="db_v2", wishes=wishes))
+    assert not actions_of(plan, NoteState)  # the request stays
+    assert [note.docker_name for note in actions_of(plan, Annotate) if AT_ONCE in note.put] == [
+        "db_v2"
+    ]
+    (rotated,) = actions_of(plan, MintGeneration)
+    assert (rotated.role, rotated.rotate) == ("b", True)
+
+    third = password(3, "b", 1.0, good=False)
+    third = replace(third, labels={**third.labels, **rotated.labels})
+    second = replace(second, labels={**second.labels, AT_ONCE: END_NOW})
+    plan = planned(world({"a": 50.0, "b": 1.0}, second, third, on="db_v2", wishes=wishes))
+    assert [note.reason for note in actions_of(plan, NoteState)] == [Reason.WISHED]
+    assert not issues(plan)

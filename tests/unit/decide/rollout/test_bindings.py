@@ -21,6 +21,7 @@ from tests.support.builders import (
     reference,
     secret_of,
     service_of,
+    shown,
     wanted,
     world_of,
 )
@@ -124,7 +125,7 @@ def test_another_instance_s_secret_is_never_taken_for_hand_made(
     ((hold),) = plan.holds
     assert hold.reason == Reason.NOT_OWNED
     assert "db_v3 of " + ("another bridge" if damaged else "the bridge `other`") in hold.message
-    assert ("set `instance: other` again" in hold.message) is not damaged
+    assert ("`instance: other`" in shown(plan)) is not damaged
 
 
 def test_another_target_can_be_added_next_to_another_instance_s_secret() -> None:

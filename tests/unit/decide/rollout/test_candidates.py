@@ -35,6 +35,7 @@ from tests.support.builders import (
     secret_of,
     seen,
     service_of,
+    shown,
     wanted,
     world_of,
 )
@@ -184,13 +185,13 @@ DIED: dict[str, Any] = {"update": UpdateState.PAUSED, "update_message": "died"}
 
 
 def test_failure_on_an_operator_s_rollback_target_is_reported() -> None:
-    """The message names the commands that help. The version is good, so it is not quarantined."""
+    """The steps name the commands that help. The version is good, so it is not quarantined."""
     db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(By.OPERATOR, everywhere=True))
     plan = plan_for(db, versions("key", GOOD), "db_v1", "key_v1", **DIED)
     condition = plan.conditions[0]
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
     assert "Swarm stopped the update (died)" in condition.message
-    assert "`vault-bridge resume db` lets it have db_v2 again" in condition.message
+    assert "have db_v2 again: `vault-bridge resume db`" in shown(plan)
     assert plan.finished
 
 
@@ -211,7 +212,8 @@ def test_failure_on_an_operator_s_rollback_target_restores_the_former_version() 
     assert sent(plan) == []
     condition = plan.conditions[0]
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
-    assert "it has db_v3 again, and `vault-bridge resume db` undoes" in condition.message
+    assert "it has db_v3 again" in condition.message
+    assert "undo the rollback: `vault-bridge resume db`" in shown(plan)
 
     fails_too = {**before, **quarantine(By.SERVICE)}
     plan = plan_for(versions("db", GOOD, failed, fails_too), key, "db_v3", "key_v1")
@@ -246,7 +248,7 @@ def test_service_stays_on_a_quarantined_version_that_swarm_returned_it_to() -> N
     (hold,) = plan.holds
     assert hold.reason == Reason.NO_WAY_BACK
     assert "api failed on db_v1 (it died)" in hold.message
-    assert "`vault-bridge resume db` lets it have db_v2 again" in hold.message
+    assert "have db_v2 again: `vault-bridge resume db`" in shown(plan)
 
 
 def test_suspect_is_tried_if_there_is_no_rollback_target() -> None:

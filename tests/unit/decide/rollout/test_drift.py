@@ -15,6 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.versions.documents import Unreadable
+from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -79,6 +80,6 @@ def test_lost_labels_cause_no_rollback(*, away: bool) -> None:
     world = world_of(vault, secrets, [service_of("api", "db_v2")])
     plan = plan_of(desired_of("api"), world)
     assert not actions_of(plan, RollService)
-    assert any("vault-bridge adopt db" in hold.message for hold in plan.holds)
+    assert "vault-bridge adopt db" in next_step(plan.conditions[0], cause=Reason.NOT_OWNED)
     world = world_of(document(1), secrets, [service_of("api", "db_v2")])
     assert actions_of(plan_of(desired_of("api"), world), RollService)

@@ -18,6 +18,8 @@ from bridge.model.swarm.service import Kind
 from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
+from bridge.report.next_step import next_step
+from tests.support.builders import shown
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -131,7 +133,7 @@ def test_an_engine_whose_clock_is_ahead_delays_nothing():
 def test_a_hold_names_the_key(service, rollout, advice):
     condition = held(service, rollout)
     assert (condition.state, condition.reason) == (State.HELD, Reason.WOULD_RERUN)
-    assert advice in condition.message
+    assert advice in shown(plan_of(*scene(service, rollout)))
 
 
 NOT_CERTAIN = {
@@ -168,7 +170,7 @@ def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_jo
 
 
 def at_zero(service, **fields):
-    """Return the service's condition once the bridge has scaled it to 0."""
+    """Return the secret's condition once the bridge has scaled its job to 0."""
     (note,) = (n for n in actions_of(plan_of(*scene(service)), Annotate) if RECORD in n.put)
     closed = replace(RollRecord.read(note.put[RECORD]), done=timestamp(NOW), untried=True)
     references = service_of("migrate", "db_v2").references
@@ -176,7 +178,7 @@ def at_zero(service, **fields):
     scaled = replace(scaled, **fields)
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={RECORD: closed.write()})]
     plan = plan_of(desired_of("migrate"), world_of(document(2), secrets, [scaled], []))
-    return plan.conditions[0].services[0]
+    return plan.conditions[0]
 
 
 @pytest.mark.parametrize(
@@ -184,10 +186,8 @@ def at_zero(service, **fields):
 )
 def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
     command = f"`docker service scale migrate={count} --detach`"
-    (roll,) = actions_of(plan_of(*scene(service)), RollService)
-    assert command in roll.why
     condition = at_zero(service)
-    assert (condition.state, command in condition.message) == (State.SYNCED, True)
+    assert (condition.state, command in next_step(condition)) == (State.SYNCED, True)
 
 
 @pytest.mark.parametrize(
@@ -204,7 +204,7 @@ def test_a_forced_start_that_has_run_nothing_is_reported(fields, state):
 
 
 def test_a_job_that_no_scale_would_run_gets_other_advice():
-    assert "deploy its stack" in at_zero(REPLICATED_JOB, completions=1).message
+    assert "deploy the stack" in next_step(at_zero(REPLICATED_JOB, completions=1))
 
 
 def test_a_job_that_still_runs_proves_no_version():

@@ -17,6 +17,7 @@ from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
+from bridge.report.next_step import next_step
 from bridge.report.status.exits import exit_code
 from tests.support.builders import (
     LIVES,
@@ -223,8 +224,8 @@ def test_exit_code_0_is_not_healthy_without_a_kind(exited, written):
         desired_of("api"), world_of(document(1), db[:1], [api], [task])
     ).conditions
     assert condition.state == State.DEGRADED
-    assert "`kind: job`" in condition.message
-    assert "`kind: server`" in condition.message
+    assert "`kind: job`" in next_step(condition)
+    assert "`kind: server`" in next_step(condition)
     rotated = plan_of(desired_of("api"), world_of(document(2), db, [api], [task]))
     assert (sent(rotated), reason_of_api(rotated)) == ([], Reason.WOULD_RERUN)
 

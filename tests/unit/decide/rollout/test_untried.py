@@ -32,6 +32,7 @@ from tests.support.builders import (
     reference,
     secret_of,
     service_of,
+    shown,
     task_of,
     tended,
     wanted,
@@ -165,7 +166,7 @@ def test_failure_on_a_version_that_others_proved_is_reported_with_the_rollback_c
     assert not any(key.startswith(ASIDE) for note in actions_of(plan, Annotate) for key in note.put)
     (service,) = plan.conditions[0].services
     assert service.reason == Reason.SERVICE_UNHEALTHY
-    assert "`vault-bridge rollback db` rolls all services back" in service.message
+    assert "`vault-bridge rollback db`" in shown(plan)
 
 
 def test_service_is_not_rolled_back_for_lack_of_a_node() -> None:

@@ -42,6 +42,7 @@ from tests.support.builders import (
     secret_of,
     seen,
     service_of,
+    shown,
     task_of,
     wanted,
     world_of,
@@ -600,9 +601,9 @@ def test_failure_on_an_operator_s_rollback_target_is_reported_before_the_rollbac
     (condition,) = plan.conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
     assert condition.message.startswith(
-        "api: it could not be rolled back to db_v2: died; it has db_v1;"
+        "api: it could not be rolled back to db_v2: died; it has db_v1"
     )
-    assert "`vault-bridge resume db` lets it have db_v3 again" in condition.message
+    assert "have db_v3 again: `vault-bridge resume db`" in shown(plan)
     assert [service.reason for service in condition.services] == [
         Reason.ROLL_FAILED,
         Reason.SET_ASIDE,

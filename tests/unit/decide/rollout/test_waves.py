@@ -18,6 +18,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By, Quarantine, RollRecord
 from bridge.model.stored.requests import Approval
 from bridge.model.swarm.service import UpdateState
+from bridge.report.next_step import next_step
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -133,7 +134,8 @@ def test_stuck_canary_holds_the_others_with_its_reason(since: float, what: str) 
     (hold,) = (hold for hold in plan.holds if hold.service == "api")
     assert "db_v2 has yet to be good for worker" in hold.message
     assert what in hold.message
-    assert ("approve db --all-waves" in hold.message) == bool(what)
+    if what:
+        assert "approve db --all-waves" in next_step(plan.conditions[0], cause=hold.reason)
 
     plain = Approval(version=2, created=created(2), at="t")
     assert rolls(in_waves(services, approvals={"db": plain})) == []

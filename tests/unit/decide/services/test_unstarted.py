@@ -32,6 +32,7 @@ from tests.support.builders import (
     reference,
     secret_of,
     service_of,
+    shown,
     task_of,
     wanted,
     world_of,
@@ -463,14 +464,15 @@ def test_blocked_service_is_rolled_back_before_another_begins() -> None:
 @pytest.mark.parametrize(
     ("error", "remedy"),
     [
-        (NO_NODE, "a node where the port is free"),
+        (NO_NODE, "free the port"),
         ("no suitable node (max replicas per node limit exceed)", "raise `max_replicas_per_node`"),
         ("no suitable node (insufficient resources on 2 nodes)", "add a node that fits"),
     ],
 )
 def test_scheduling_error_is_reported_with_its_remedy(error: str, remedy: str) -> None:
     plan = judged(API, [OLD, new_task("pending", error)], opened("db_v1"))
-    assert any(remedy in hold.message and error in hold.message for hold in plan.holds)
+    assert error in shown(plan)
+    assert remedy in shown(plan)
 
 
 @pytest.mark.parametrize(("torn", "over"), [(False, True), (True, False)])

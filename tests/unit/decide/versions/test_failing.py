@@ -26,6 +26,7 @@ from tests.support.builders import (
     plan_of,
     secret_of,
     service_of,
+    shown,
     task_of,
     tended,
     world_of,
@@ -81,7 +82,7 @@ def test_former_version_stays_valid_while_a_service_fails(tasks: list[Task]) -> 
     assert not tended(plan)
     (secret,) = plan.conditions
     assert (secret.state, secret.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
-    assert "`vault-bridge rollback db` rolls all services back" in secret.message
+    assert "`vault-bridge rollback db`" in shown(plan)
 
 
 @pytest.mark.parametrize(

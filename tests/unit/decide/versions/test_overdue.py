@@ -11,6 +11,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import instant
 from bridge.model.versions.documents import Unreadable
+from bridge.report.next_step import next_step
 from tests.support.builders import (
     created,
     desired_of,
@@ -57,10 +58,8 @@ def test_secret_is_overdue_from_the_moment_it_exceeds_max_age() -> None:
     assert (condition.state, condition.reason) == (State.SYNCED, Reason.OVERDUE)
     assert condition.overdue
     assert condition.message == notice.message
-    assert notice.message == (
-        "v1 in use dates from 2026-11-02T00:00:00Z, older than `max_age: 90d`;"
-        " write a new version in Vault"
-    )
+    assert notice.message == "v1 in use dates from 2026-11-02T00:00:00Z, older than `max_age: 90d`"
+    assert next_step(condition) == "write a new value to Vault"
     assert after.chains == ()
     assert after.holds == ()
 
@@ -80,7 +79,7 @@ def test_age_is_that_of_the_tasks_content_and_not_vaults() -> None:
     assert condition.overdue
     assert condition.state != State.SYNCED
     assert condition.reason != Reason.OVERDUE
-    assert "this clears as soon as every task has v2" in notice.message
+    assert next_step(condition, cause=notice.reason) == "wait until every task has v2"
 
 
 def test_of_a_secret_without_tasks_its_newest_version_counts() -> None:
@@ -111,4 +110,4 @@ def test_notice_for_a_leased_credential_names_rotate() -> None:
     world = leased_world([generation_secret(1)], [API])
     condition, (notice,) = _shown(plan_of(desired_of(secrets=[secret]), world))
     assert condition.overdue
-    assert "`vault-bridge rotate db` makes another credential" in notice.message
+    assert "`vault-bridge rotate db`" in next_step(condition, cause=notice.reason)

@@ -39,6 +39,7 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import GOOD, REMADE, SHAPE
 from bridge.model.versions.names import names_of
+from bridge.report.next_step import next_step
 from tests.support.builders import (
     PATH,
     ROLE,
@@ -54,6 +55,7 @@ from tests.support.builders import (
     secret_of,
     seen,
     service_of,
+    shown,
     task_of,
     world_of,
 )
@@ -139,7 +141,7 @@ def test_a_changed_content_is_reported_and_rolls_nothing_by_itself(
     assert planned.finished
     (notice,) = planned.notices
     assert notice.reason == Reason.CONTENT_CHANGED
-    assert "vault-bridge resync db" in notice.message
+    assert "vault-bridge resync db" in shown(planned)
     condition = planned.conditions[0]
     assert (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_CHANGED)
     assert "sha" not in notice.message
@@ -281,7 +283,7 @@ def test_a_generation_is_rotated_instead() -> None:
     planned = plan_of(desired, leased_world([secret], [service], wishes=requests))
     assert "vault-bridge rotate db" in refusal(planned)
     (notice,) = planned.notices
-    assert "vault-bridge rotate db" in notice.message
+    assert "vault-bridge rotate db" in next_step(planned.conditions[0], cause=notice.reason)
     (mint,) = actions_of(plan_of(desired, leased_world([])), MintGeneration)
     assert mint.labels[SHAPE] == JSON.shape
 

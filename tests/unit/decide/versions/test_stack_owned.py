@@ -8,6 +8,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import STACK
 from bridge.model.versions.labels import INSTANCE
+from bridge.report.next_step import next_step
 from bridge.servers.label_writes import write_labels
 from tests.support.builders import actions_of
 from tests.unit.decide.test_aliases import Stack
@@ -56,6 +57,6 @@ def test_a_deploy_that_undoes_the_adoption_is_named_with_the_edit():
     write_labels(stack.swarm, alias.id, {STACK: "shop"}, alias.labels)
     stack.cycles_come_to_rest()
     assert stack.condition.reason == Reason.ALIAS_UNMANAGED
-    cause, _, _ = stack.condition.message.partition("vault-bridge adopt")
+    cause, _, _ = next_step(stack.condition).partition("vault-bridge adopt")
     assert all(text in cause for text in ("stack shop", "`file:`", "`external: true`", "name: db"))
     assert _in_stacks(stack) == {"db"}

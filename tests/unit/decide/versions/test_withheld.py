@@ -28,6 +28,7 @@ from tests.support.builders import (
     plan_of,
     secret_of,
     service_of,
+    shown,
     world_of,
 )
 from tests.unit.decide.rollout.test_status import GOOD, open_roll
@@ -139,8 +140,8 @@ def test_the_rollback_target_is_neither_destroyed_nor_retired(first, how, target
     planned = plan(vault(2, v1=how), first, FAILED, on="db_v2")
     assert gets(planned) == target
     if not target:
-        (hold,) = (hold for hold in planned.holds if hold.reason == Reason.NO_WAY_BACK)
-        assert "`vault-bridge rollback db --to db_v1`" in hold.message
+        assert Reason.NO_WAY_BACK in {hold.reason for hold in planned.holds}
+        assert "`vault-bridge rollback db --to db_v1`" in shown(planned)
 
 
 def test_a_blocked_rollout_returns_to_no_destroyed_version():

@@ -515,8 +515,8 @@ def test_links_lead_to_vaults_own_interface() -> None:
 
 
 def test_a_remedy_names_the_secret_and_the_service() -> None:
-    assert remedy(Reason.PAUSED, "db", kind="kv").startswith("`vault-bridge resume db`, or")
-    assert "`vault-bridge approve db`, if" in remedy(Reason.NEEDS_APPROVAL, "db", kind="kv")
+    assert "`vault-bridge resume db`" in remedy(Reason.PAUSED, "db", kind="kv")
+    assert "`vault-bridge approve db`" in remedy(Reason.NEEDS_APPROVAL, "db", kind="kv")
     assert "--no-trunc api`" in remedy(Reason.CANNOT_START, "db", "api", kind="kv")
     assert remedy(Reason.UP_TO_DATE, "db", kind="kv") == ""
     page = "| `A` | x | nothing |\n| `B` | x | see [it](../how-to/b.md#c) or [d](d.md) |\n"

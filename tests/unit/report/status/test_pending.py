@@ -50,7 +50,9 @@ def _status(
 def test_where_no_bridge_runs_nothing_is_being_rolled(secrets: list[DockerSecret]) -> None:
     state, text = _status(secrets)
     assert state == State.HELD
-    assert f"{WAITS} ({Reason.NO_BRIDGE})\n  To do: `vault-bridge sync`" in text
+    assert (
+        f"{WAITS} ({Reason.NO_BRIDGE})\n  To do: make the changes once: `vault-bridge sync`" in text
+    )
     assert text.count("\n") == 1
     assert _status(secrets, "vm1")[0] == State.ROLLING
 

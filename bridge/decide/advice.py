@@ -1,0 +1,119 @@
+"""Derive a secret's next steps from a cause. Each output words them for its own reader."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from bridge.model.advice.step import Command, Setting, Step, Steps, Write
+from bridge.model.advice.table import (
+    CORRECT_PATH,
+    RESUME_ALL,
+    USUAL_STEPS,
+    after_failed_revocation,
+)
+from bridge.model.cycle.conditions import Condition, Unrevoked
+from bridge.model.cycle.unchecked import Unchecked
+from bridge.model.reasons import Reason
+
+_MOST_SERVICES = 5
+"""Services whose own steps are given at once."""
+
+_FOR_UNCHECKED = {
+    Unchecked.NO_PASSWORD: Step(
+        "request a credential that is checked, which restarts the services", Command("rotate")
+    ),
+    Unchecked.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
+}
+
+
+def next_steps(
+    condition: Condition,
+    cause: Reason | None = None,
+    *,
+    gates: Iterable[Reason] = (),
+    service: str = "",
+) -> Steps:
+    """Return the steps that help against a cause, then those that pass the secret's gates.
+
+    Args:
+        cause: By default the innermost one.
+        gates: Holds that the next version will meet. A pause always counts.
+        service: The service to advise on; by default all that the cause applies to.
+    """
+    cause = cause or condition.innermost
+    steps = _helpful_steps(condition, cause, service)
+    if not steps:
+        return ()
+    if condition.pause is not None:
+        gates = (Reason.PAUSED, *gates)
+    later = (gate for gate in dict.fromkeys(gates) if gate != cause)
+    return one_after_another([steps, *(_helpful_steps(condition, gate, "") for gate in later)])
+
+
+def one_after_another(parts: Iterable[Steps]) -> Steps:
+    """Join the steps for separate problems, each distinct part once."""
+    steps: list[Step] = []
+    for first, *rest in filter(None, dict.fromkeys(parts)):
+        steps += [replace(first, then=True), *rest]
+    return tuple(steps)
+
+
+def steps_for_unchecked(condition: Condition) -> Steps:
+    """Return the step that lets ``precheck`` watch the credential in use, if there is one."""
+    step = _FOR_UNCHECKED.get(condition.unchecked) if condition.unchecked else None
+    return (step,) if step else ()
+
+
+def _helpful_steps(condition: Condition, cause: Reason, service: str) -> Steps:
+    if cause == Reason.PAUSED:
+        # ``futile`` is about the other use of `resume`, which undoes a rollback.
+        return (RESUME_ALL,) if condition.pause == "" else USUAL_STEPS[cause]
+    own = [
+        case.steps
+        for case in condition.own_steps
+        if case.reason == cause and (not service or case.service in ("", service))
+    ]
+    parts = own[:_MOST_SERVICES] or [_usual_steps(condition, cause)]
+    return one_after_another(tuple(_helpful(part, condition, cause)) for part in parts)
+
+
+def _usual_steps(condition: Condition, cause: Reason) -> Steps:
+    if cause == Reason.REVOCATION_FAILED and condition.unrevoked:
+        return _revocation_steps(condition.unrevoked[0])
+    if cause == Reason.PATH_MISSING and not condition.versions:
+        # The path was never seen, so it is more likely mistyped than lost.
+        return CORRECT_PATH, Step("write the secret", Write(), when="the path is right")
+    return USUAL_STEPS.get(cause, ())
+
+
+def _revocation_steps(credential: Unrevoked) -> Steps:
+    user = credential.user or f"of v{credential.version}"
+    if not credential.lease:
+        return after_failed_revocation(user)
+    namespace = [f"-namespace={credential.namespace}"] if credential.namespace else []
+    return after_failed_revocation(user, (*namespace, credential.lease))
+
+
+def _helpful(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
+    """Yield the steps that help. An alternative to a dropped step takes over its place."""
+    follows = False
+    for step in steps:
+        if step.applies_to(condition.kind) and not _is_useless(step, condition, cause):
+            yield replace(step, then=True) if follows else step
+            follows = False
+        elif step.then:
+            follows = True
+
+
+def _is_useless(step: Step, condition: Condition, cause: Reason) -> bool:
+    match step.action:
+        case Command(to=None, for_all=False) as command:
+            return command.form in condition.futile
+        case Setting() as setting:
+            return setting in condition.configured
+        case Write():
+            # The pipeline has written the next lease already.
+            return cause == Reason.LEASE_ENDING and condition.has_successor
+        case _:
+            return False

@@ -1,0 +1,142 @@
+"""A next step: an action with its arguments, and the conditions under which it helps."""
+
+from __future__ import annotations
+
+from dataclasses import KW_ONLY, dataclass
+from typing import Literal
+
+from bridge.model.reasons import Owner, Reason
+
+KV = ("kv", "kv.lease")
+ISSUED = ("database", "static", "leased", "pki")
+"""The source types whose versions somebody writes, and those that the bridge issues."""
+
+SERVICE = "SERVICE"
+"""The word in a command that stands for the affected service."""
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A request to the bridge about the secret.
+
+    Attributes:
+        to: The number or the Docker name of a rollback's target; None for the default.
+        for_all: Whether it is for all secrets instead.
+    """
+
+    name: Literal["adopt", "approve", "forget", "resume", "resync", "retry", "rollback", "rotate"]
+    _: KW_ONLY
+    flag: Literal["all-waves", "outside-windows", "revoke-first"] | None = None
+    to: int | str | None = None
+    for_all: bool = False
+
+    @property
+    def form(self) -> str:
+        """The name with the flag, as ``Condition.futile`` has it."""
+        return f"{self.name} --{self.flag}" if self.flag else self.name
+
+
+@dataclass(frozen=True, slots=True)
+class Shell:
+    """Any other command.
+
+    Attributes:
+        only_shows: Whether it changes nothing.
+    """
+
+    words: tuple[str, ...]
+    only_shows: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """A key to set, in the configuration or a stack's file; without a value, the user picks one."""
+
+    key: str
+    value: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """A new version at the secret's KV path.
+
+    Attributes:
+        corrects: Whether the current version is bad, so that an earlier one may do instead.
+    """
+
+    corrects: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Undelete:
+    """The restoration of the secret's current version."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReplaceIssuer:
+    """Another issuer for the secret's PKI role."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """No action: the hold is intended, or ends by itself."""
+
+
+StepAction = Command | Shell | Setting | Write | Undelete | ReplaceIssuer | Wait
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One thing that somebody can do about a reason.
+
+    Attributes:
+        text: The purpose, in the imperative and without any command.
+        action: None for work by hand, which ``text`` describes.
+        when: A condition that only the reader can judge. The bridge leaves out the steps that it
+            knows to be useless.
+        then: Whether it follows the step before; otherwise it is an alternative.
+        kinds: The source types that it applies to; empty for all that its action applies to.
+        by: The people who can take it, unless its action can be taken in Vault.
+        page: The page that explains it, below ``docs/``.
+    """
+
+    text: str
+    action: StepAction | None = None
+    _: KW_ONLY
+    when: str | None = None
+    then: bool = False
+    kinds: tuple[str, ...] = ()
+    by: Owner = Owner.BRIDGE
+    page: str | None = None
+
+    def applies_to(self, kind: str) -> bool:
+        """Return whether the step makes sense for a source type; any other type counts as KV."""
+        if kind not in (*KV, *ISSUED):
+            kind = "kv"
+        if self.kinds:
+            return kind in self.kinds
+        match self.action:
+            case Write() | Undelete() | Command(name="resync" | "adopt"):
+                return kind in KV
+            case Command(name="rotate"):
+                return kind in ISSUED
+            case _:
+                return True
+
+
+Steps = tuple[Step, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class OwnSteps:
+    """The steps that a rule found for one case, in place of the usual ones for its reason."""
+
+    reason: Reason
+    service: str
+    steps: Steps
+
+
+ALIAS = Setting("alias", "true")
+ROTATE_EVERY = Setting("lease.rotate_every")
+BASE64URL = Setting("decode", "base64url")
+"""The keys of a secret that steps advise; ``Condition.configured`` has those that are set."""

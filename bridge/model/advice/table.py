@@ -1,0 +1,426 @@
+"""The usual next steps for each reason that somebody acts on.
+
+``decide/advice.py`` picks those that help a secret. ``make docs`` writes them to the reference.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+
+from bridge.model.advice.step import (
+    ALIAS,
+    BASE64URL,
+    ISSUED,
+    KV,
+    ROTATE_EVERY,
+    SERVICE,
+    Command,
+    ReplaceIssuer,
+    Setting,
+    Shell,
+    Step,
+    Steps,
+    Undelete,
+    Wait,
+    Write,
+)
+from bridge.model.reasons import Owner, Reason
+
+_in_vault = partial(Step, by=Owner.VAULT)
+_anybody = partial(Step, by=Owner.WRITER)
+_PIPELINE = ("kv.lease",)
+_DATABASES = "how-to/rotate-database-credentials.md"
+
+
+def _bridge(*words: str) -> Shell:
+    return Shell(("vault-bridge", *words))
+
+
+_LOGS = Shell(("docker", "service", "logs", SERVICE), only_shows=True)
+_TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=True)
+_SEE_TASKS = Step("see why", _TASKS)
+_CORRECT = Step("write a corrected value", Write(corrects=True))
+_NEW_VERSION = Step("write a new version", Write())
+_NEW_LEASE = Step("write another version", Write(), kinds=_PIPELINE)
+_TEMPLATE = Step("correct the template", kinds=ISSUED)
+_JSON = Step("change the format", Setting("format", "json"))
+_RETRY = Step("retry", Command("retry"), when="the service was at fault and is fixed")
+_RENDER = Step(
+    "deploy with the names that this prints", _bridge("render"), page="how-to/deploy-a-stack.md"
+)
+GIVE_ALIAS = Step("give the secret an alias", ALIAS)
+_NAME_ALIAS = Step("let the stack's file name the alias", then=True)
+_AFTER_RESTORE = "this is expected after a restore of Vault"
+
+ROTATE = Step("request a new credential", Command("rotate"))
+RETRY_AT_ONCE = Step("wait for the next try, or retry at once", Command("retry"), then=True)
+RESUME_ALL = Step("resume all secrets", Command("resume", for_all=True), when="their pause may end")
+CORRECT_PATH = Step("correct the path in the configuration")
+RENDER_NEXT_RUN = replace(_RENDER, text="deploy its next run with the names that this prints")
+CURRENT_NAMES = (GIVE_ALIAS, _NAME_ALIAS, _RENDER)
+
+_OF_WRITERS: Mapping[Reason, Steps] = {
+    Reason.ROLL_FAILED: (
+        Step("see why", _LOGS, page="how-to/runbook.md#a-service-failed-on-a-new-version"),
+        replace(_CORRECT, then=True),
+        _anybody(
+            "correct the role in Vault",
+            when="the message quotes Vault's backend",
+            kinds=ISSUED,
+        ),
+        ROTATE,
+        _RETRY,
+    ),
+    Reason.FAILED_ELSEWHERE: (_CORRECT, ROTATE, _RETRY),
+    Reason.NO_WAY_BACK: (_CORRECT, ROTATE),
+    Reason.NO_LONGER_USED: (
+        _anybody(
+            "revoke its value",
+            when="the version in use does not share it",
+            page="how-to/rotate-without-leases.md",
+        ),
+    ),
+    Reason.OVERDUE: (
+        Step("write a new value", Write()),
+        ROTATE,
+        Step("rotate it by a schedule", ROTATE_EVERY, kinds=ISSUED),
+    ),
+    Reason.PATH_MISSING: (_NEW_VERSION, CORRECT_PATH),
+    Reason.NO_VERSION: (Step("write a version", Write()),),
+    Reason.VERSION_DELETED: (
+        Step("restore the version", Undelete(), kinds=("kv",)),
+        replace(_NEW_VERSION, action=Write(corrects=True)),
+    ),
+    Reason.VERSION_DESTROYED: (_NEW_VERSION,),
+    Reason.VERSION_WENT_BACK: (
+        _NEW_VERSION,
+        _in_vault(
+            "rotate the role",
+            Shell(("vault", "write", "-f", "MOUNT/rotate-role/ROLE")),
+            kinds=("static",),
+        ),
+    ),
+    Reason.FIELD_MISSING: (
+        Step("write a version with the field", Write(corrects=True)),
+        Step("correct the field's name in the configuration", kinds=KV),
+        _TEMPLATE,
+    ),
+    Reason.FIELD_NOT_TEXT: (Step("write the field as a string", Write(corrects=True)), _JSON),
+    Reason.NOT_BASE64: (
+        Step("write valid base64", Write(corrects=True)),
+        Step("change the decoding", BASE64URL, when="the value has `-` or `_`"),
+        Step("remove the decoding"),
+    ),
+    Reason.FORMAT_CANNOT_HOLD: (
+        Step("write another value", Write(corrects=True)),
+        Step("correct the keystore's `password_file`", kinds=("pki",)),
+        replace(_JSON, when="it is `dotenv`"),
+    ),
+    Reason.TEMPLATE_FAILED: (
+        _CORRECT,
+        Step("correct the template; `tojson` prints lists and maps"),
+    ),
+    Reason.CONTENT_EMPTY: (Step("write a value", Write(corrects=True)), _TEMPLATE),
+    Reason.CONTENT_TOO_LARGE: (
+        Step("write a smaller value", Write(corrects=True)),
+        Step("split it into several secrets"),
+    ),
+}
+
+_OF_VAULT: Mapping[Reason, Steps] = {
+    Reason.VAULT_UNREACHABLE: (
+        _in_vault("unseal Vault", when="it is sealed"),
+        Step("check `vault.address` and the network", when="it does not answer"),
+        Step("raise `vault.write_timeout`", when="only writes time out"),
+    ),
+    Reason.LOGIN_REFUSED: (Step("put a fresh credential into the file that `vault.auth` names"),),
+    Reason.PERMISSION_DENIED: (
+        _in_vault("grant the capability in the message, or the whole policy", _bridge("policy")),
+    ),
+    Reason.MOUNT_MISSING: (
+        Step("correct `kv.mount`", kinds=KV),
+        Step("correct `database.mount`", kinds=("database",)),
+        Step("correct `static.mount`", kinds=("static",)),
+        Step("correct `leased.path`", kinds=("leased",)),
+        Step("correct `pki.mount`", kinds=("pki",)),
+        _in_vault("mount the engine"),
+    ),
+    Reason.NAMESPACE_MISSING: (Step("correct `vault.namespace`"),),
+    Reason.NOT_KV_V2: (
+        _in_vault("upgrade the mount", Shell(("vault", "kv", "enable-versioning", "MOUNT/"))),
+    ),
+    Reason.ROLE_MISSING: (
+        Step("correct `kv.lease.role`", kinds=_PIPELINE),
+        Step("correct `database.role`", kinds=("database",)),
+        Step("correct `static.roles`", kinds=("static",)),
+        Step("correct `leased.path`", kinds=("leased",)),
+        Step("correct `pki.role`", kinds=("pki",)),
+        _in_vault("create the role"),
+    ),
+    Reason.MANY_MISSING: (
+        _in_vault(
+            "find out whether Vault was restored or the policy changed; the bridge removes nothing"
+            " meanwhile"
+        ),
+    ),
+    Reason.DATABASE_UNREACHABLE: (
+        _in_vault("check the database, and the network from Vault to it"),
+    ),
+    Reason.VAULT_REFUSED: (
+        _in_vault("correct what Vault's error names; Vault's audit log has the request"),
+    ),
+    Reason.CUSTODY_REFUSED: (
+        _in_vault(
+            "write both policies and the token role again, with the script that this prints",
+            _bridge("policy", "--commands"),
+        ),
+    ),
+    Reason.LEASE_VANISHED: (
+        _NEW_LEASE,
+        _in_vault(f"find out who revoked the lease; {_AFTER_RESTORE}", kinds=_PIPELINE, then=True),
+        _in_vault(f"find out who rotated the role; {_AFTER_RESTORE}", kinds=("static",)),
+        _in_vault(
+            f"find out who revoked it or dropped its user; {_AFTER_RESTORE} or the database",
+            kinds=("database", "leased", "pki"),
+        ),
+    ),
+    Reason.LEASE_UNSTABLE: (_in_vault("find out who invalidates them"),),
+    Reason.GENERATIONS_FAILED: (
+        _anybody("find out why the services or the database reject them"),
+        replace(ROTATE, then=True),
+    ),
+    Reason.RENEWAL_FAILED: (
+        _NEW_LEASE,
+        _in_vault("find out who deleted the role", kinds=_PIPELINE, then=True),
+        _in_vault(
+            "find out who deleted the role, or what the message names; the bridge replaces the"
+            " credential before it expires",
+            kinds=ISSUED,
+        ),
+    ),
+    Reason.FOREIGN_LEASE: (
+        _anybody("check the pipeline", kinds=_PIPELINE, page="how-to/hold-leases-of-a-pipeline.md"),
+        replace(_NEW_LEASE, then=True),
+        Step("find out who wrote the labels", kinds=ISSUED),
+        replace(ROTATE, then=True),
+    ),
+    Reason.CERTIFICATE_INVALID: (
+        _in_vault("give the role a valid issuer", ReplaceIssuer()),
+        _in_vault("correct the clock or the role", when="the message names one"),
+    ),
+}
+
+
+def after_failed_revocation(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
+    """Return the steps for ``RevocationFailed``, given the arguments that name the lease."""
+    revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
+    with_user = ("kv.lease", "database")
+    return (
+        _anybody(f"lock the user {user} in the database now", kinds=with_user),
+        _anybody("end its sessions", kinds=with_user, then=True),
+        _anybody(
+            "hand over what it owns, or correct the role's `revocation_statements`, and revoke it",
+            revoke,
+            kinds=with_user,
+            then=True,
+            page=f"{_DATABASES}#when-something-fails",
+        ),
+        _anybody("disable the credential where it is accepted", kinds=("leased",)),
+        _anybody(
+            "correct what keeps Vault from revoking it; this shows the error",
+            revoke,
+            kinds=("leased",),
+            then=True,
+        ),
+        _anybody(
+            "correct what the message names; the former password works until then",
+            kinds=("static",),
+        ),
+        _anybody("correct what the message names; the revocation is tried again", kinds=("pki",)),
+    )
+
+
+_OF_SERVICES: Mapping[Reason, Steps] = {
+    Reason.SERVICE_UNHEALTHY: (
+        Step("inspect the service", _TASKS),
+        Step("read its log", _LOGS, then=True),
+        Step("write a corrected value", Write(), when="the value is the cause", then=True),
+        Step(
+            "roll all services back",
+            Command("rollback"),
+            when="the secret is the cause and its former value is still valid",
+        ),
+    ),
+    Reason.CHANGED_MEANWHILE: (Step("fix the service"), _NEW_VERSION, ROTATE),
+    Reason.TRIED_ALONE: (
+        Step("wait for the try", Wait()),
+        Step("fix the service", when="it lacks tasks"),
+    ),
+    Reason.CANNOT_BE_SCHEDULED: (Step("add a node that fits, or make room on one"), RETRY_AT_ONCE),
+    Reason.IMAGE_MISSING: (
+        Step("push the image"),
+        Step(
+            "renew the service's registry login",
+            Shell(("docker", "service", "update", "--with-registry-auth", SERVICE)),
+        ),
+        RETRY_AT_ONCE,
+    ),
+    Reason.CANNOT_START: (
+        _SEE_TASKS,
+        Step("fix the service or the file fields", then=True),
+        RETRY_AT_ONCE,
+    ),
+    Reason.SERVICE_MISSING: (
+        Step("deploy the service, or remove it from the secret's `services`"),
+    ),
+    Reason.SERVICE_BUSY: (
+        Step("wait for that update", Wait()),
+        Step("roll it back", Shell(("docker", "service", "rollback", SERVICE))),
+    ),
+    Reason.DRIFTED: (
+        replace(GIVE_ALIAS, when="deploys of a stack do that"),
+        _NAME_ALIAS,
+        Step("stop the other tool"),
+        Step("retry, to move the service back", Command("retry"), then=True),
+        Step("write a newer version", Write(), when="this one must not be used"),
+        replace(ROTATE, when="this one must not be used"),
+    ),
+    Reason.STALE_DEPLOY: CURRENT_NAMES,
+    Reason.RELEASE_ROLLED_BACK: (
+        *CURRENT_NAMES,
+        Step("deploy the release again", then=True),
+        Step("see why", _LOGS, when="it fails again", then=True),
+    ),
+    Reason.ALIAS_OUTDATED: (
+        Step("let the service that the message names finish its update, or lift its hold"),
+        replace(_NEW_VERSION, when="the value cannot be had"),
+    ),
+    Reason.ALIAS_UNMANAGED: (Step("give `alias` another name"),),
+    Reason.WOULD_RERUN: (
+        Step("remove the job after its run"),
+        RENDER_NEXT_RUN,
+    ),
+    Reason.LABEL_MISTAKEN: (Step("correct the service's label"),),
+}
+
+_OF_OPERATORS: Mapping[Reason, Steps] = {
+    Reason.NO_BRIDGE: (
+        Step("make the changes once", _bridge("sync")),
+        Step("start a bridge", _bridge("run")),
+    ),
+    Reason.CREDENTIAL_ENDED: (_NEW_LEASE, ROTATE),
+    Reason.LEASE_ENDING: (
+        _NEW_LEASE,
+        Step("see why the service is not updated", _TASKS),
+    ),
+    Reason.FORCED_BY_EXPIRY: (Step("raise `lease.rotate_before` until it spans a window"),),
+    Reason.CREDENTIAL_SPLIT: (
+        Step("make them the `files` of one secret", page="how-to/several-files.md"),
+    ),
+    Reason.PRECHECK_FAILED: (
+        Step("let the bridge reach the database of `precheck`, or install the driver"),
+        Step(
+            "replace the credential without waiting",
+            Command("rotate", flag="revoke-first"),
+            when="the one in use has leaked",
+        ),
+    ),
+    Reason.PAUSED: (Step("resume it", Command("resume"), when="the pause may end"),),
+    Reason.SET_ASIDE: (
+        _CORRECT,
+        Step("leave the services where they are", Wait(), kinds=ISSUED),
+        Step("resume it", Command("resume"), when="it was rolled back by mistake"),
+        ROTATE,
+    ),
+    Reason.NEEDS_APPROVAL: (
+        Step("approve it", Command("approve"), when="that many services may be rolled"),
+        Step("approve all secrets that wait", _bridge("approve")),
+    ),
+    Reason.WAITING_FOR_WAVE: (
+        Step("wait for the earlier wave, whose service may need fixing", Wait()),
+        Step("let the version skip it", Command("approve", flag="all-waves")),
+    ),
+    Reason.WINDOW_CLOSED: (
+        Step("wait for the window", Wait()),
+        Step("let this version pass now", Command("approve", flag="outside-windows")),
+    ),
+    Reason.NOT_IN_PLAN: (
+        Step("review a new plan", _bridge("plan", "--out", "FILE")),
+        Step("make the changes without a plan", _bridge("sync")),
+    ),
+    Reason.WISH_REFUSED: (
+        Step("do what the message says, or give another command, which replaces this request"),
+        Step(
+            "correct the file fields or the service, and apply them again",
+            _bridge("sync", "--apply-fields"),
+            when="Swarm rolled changed fields back",
+        ),
+    ),
+    Reason.FIELDS_CHANGED: (
+        Step("wait for the next rollout", Wait()),
+        Step("apply them now", _bridge("sync", "--apply-fields")),
+    ),
+    Reason.CONTENT_CHANGED: (
+        Step("wait for the next version, which has the change", Wait()),
+        Step("recreate the current one now", Command("resync")),
+        ROTATE,
+    ),
+    Reason.NOT_OWNED: (Step("take it out of the service, or configure another `target`"),),
+    Reason.CONTENT_DIFFERS: (Step("find out who created it"), replace(_NEW_VERSION, then=True)),
+    Reason.TARGET_TAKEN: (
+        Step("see how to adopt the other one", _bridge("check"), when="it is a hand-made version"),
+        Step("give one of them another `target`, or configure the `target` that you mean"),
+    ),
+    Reason.FIELDS_SHARED: (
+        Step("give all files the same"),
+        Step("configure a second secret with the same Vault path", kinds=KV),
+    ),
+    Reason.TEMPLATING_ENDS: (
+        Step("leave it so", Wait(), when="Vault has the final content"),
+        Step("keep the driver, from the next version on", Setting("template_driver", "golang")),
+    ),
+    Reason.LABEL_NOT_ALLOWED: (
+        Step("add the service to `discovery.allow_services`, or remove the label"),
+    ),
+    Reason.NAME_CLASH: (Step("`exclude` the path, or list it below `secrets` under another name"),),
+    Reason.TOO_MANY_SECRETS: (
+        Step("narrow `prefix`, `include` or `exclude`"),
+        Step("raise `max_secrets`"),
+    ),
+    Reason.UNMAPPED: (
+        Step("leave its versions", Wait()),
+        Step("configure it again"),
+        Step("remove them", Command("forget")),
+    ),
+    Reason.TRYING_AGAIN: (
+        Step("wait for the next try", Wait()),
+        Step("fix the cause in the message"),
+    ),
+    Reason.SWARM_REFUSED: (
+        Step("correct what the engine's error names; the manager's Docker log may say more"),
+    ),
+    Reason.NOT_UNDERSTOOD: (
+        Step("examine the object with `docker inspect`, and report a bug if it looks right"),
+    ),
+    Reason.STATE_LOST: (
+        Step("find out who removed it"),
+        Step("create it again", Command("resume", for_all=True), then=True),
+    ),
+    Reason.AUDIT_UNWRITABLE: (
+        Step(
+            "free space for `audit.file`, or let the bridge's user write there; the bridge retries"
+            " every 5 s"
+        ),
+    ),
+}
+
+USUAL_STEPS: Mapping[Reason, Steps] = {
+    **_OF_WRITERS,
+    **_OF_VAULT,
+    Reason.REVOCATION_FAILED: after_failed_revocation(),
+    **_OF_SERVICES,
+    **_OF_OPERATORS,
+}
+"""A test holds the keys against the reasons whose owner is not ``NOBODY``."""

@@ -1,0 +1,68 @@
+"""Words steps for a reader with a shell on the swarm."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from bridge import encode
+from bridge.model.advice.step import SERVICE, Command, Setting, Shell, Step, Undelete, Write
+
+
+def in_words(steps: Iterable[Step], name: str = "NAME", service: str = "") -> str:
+    """Return steps as sentences, without the last full stop.
+
+    Args:
+        name, service: The words for the secret and the affected service in commands.
+    """
+    return joined(steps, lambda step: for_operators(step, name, service))
+
+
+def joined(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
+    """Return the sentence of each step, linked to the one before by "Then" or "Or"."""
+    text = ""
+    for step in steps:
+        if text:
+            text += ". Then " if step.then else ". Or "
+        text += sentence_of(step)
+    return text
+
+
+def for_operators(step: Step, name: str, service: str) -> str:
+    """Return the sentence of one step."""
+    match step.action:
+        case Command() as command:
+            return sentence(step, _command_line(command, name))
+        case Shell(words):
+            line = encode.shell(*(service if w == SERVICE and service else w for w in words))
+            return sentence(step, line)
+        case Setting(key, value):
+            return sentence(step, f"{key}: {value}" if value else key)
+        case Undelete():
+            return sentence(step, "vault kv undelete")
+        case Write():
+            return sentence(step, place=" to Vault")
+        case _:
+            return sentence(step)
+
+
+def sentence(step: Step, code: str | None = None, *, place: str = "") -> str:
+    """Return a step's purpose and condition, followed by the code that carries it out."""
+    text = step.text + place
+    if step.when:
+        text += f", if {step.when}"
+    if code:
+        text += f": `{code}`"
+    if step.page:
+        text += f" (docs/{step.page.partition('#')[0]})"
+    return text
+
+
+def _command_line(command: Command, name: str) -> str:
+    words = ["vault-bridge", command.name]
+    if not command.for_all:
+        words.append(name)
+    if command.to is not None:
+        words += ["--to", str(command.to)]
+    if command.flag:
+        words.append(f"--{command.flag}")
+    return encode.shell(*words)

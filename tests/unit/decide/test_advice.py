@@ -1,0 +1,67 @@
+"""Each reason has its traits and its steps, and a secret gets only the steps that help it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.advice import next_steps
+from bridge.model.advice.step import ISSUED, KV, Command, OwnSteps, Step, Write
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.cycle.conditions import Condition
+from bridge.model.reasons import Owner, Reason, State
+from bridge.sources.kinds import KINDS
+
+
+def held(reason, **fields):
+    condition = Condition(
+        name="db", state=State.HELD, reason=reason, message="", vault_version=1, running_version=1
+    )
+    return replace(condition, **fields)
+
+
+def actions(condition, **arguments):
+    return [step.action for step in next_steps(condition, **arguments)]
+
+
+def test_a_reason_has_steps_if_somebody_acts_on_it():
+    assert set(USUAL_STEPS) == {reason for reason in Reason if reason.owner != Owner.NOBODY}
+
+
+def test_steps_know_every_source_type():
+    assert {kind.key for kind in KINDS if kind.noun.leased} == set(ISSUED)
+    assert {kind.key for kind in KINDS if not kind.noun.leased} <= set(KV)
+
+
+def test_a_command_stands_in_the_action_and_not_in_the_words():
+    steps = (step for steps in USUAL_STEPS.values() for step in steps)
+    assert [step for step in steps if "vault-bridge" in f"{step.text} {step.when}"] == []
+
+
+def test_a_futile_command_is_left_out():
+    failed = held(Reason.ROLL_FAILED, kind="database")
+    assert Command("retry") in actions(failed)
+    assert Command("retry") not in actions(replace(failed, futile=frozenset({"retry"})))
+    assert Command("rotate") in actions(replace(failed, futile=frozenset({"retry"})))
+
+
+@pytest.mark.parametrize(("versions", "writes_first"), [((), False), ((1,), True)])
+def test_a_path_that_was_never_seen_is_taken_for_mistyped(versions, writes_first):
+    first, *_ = actions(held(Reason.PATH_MISSING, kind="kv", versions=versions))
+    assert isinstance(first, Write) is writes_first
+
+
+@pytest.mark.parametrize("pause", ["", "db"])
+def test_a_pause_comes_after_the_cause_and_only_once(pause):
+    failed = held(Reason.ROLL_FAILED, kind="kv", pause=pause, futile=frozenset({"resume"}))
+    *others, last = actions(failed, gates=[Reason.PAUSED])
+    assert last == Command("resume", for_all=not pause)
+    assert last not in others
+
+
+def test_each_service_gets_its_own_steps():
+    own = tuple(OwnSteps(Reason.WOULD_RERUN, name, (Step(f"fix {name}"),)) for name in "ab")
+    condition = held(Reason.WOULD_RERUN, own_steps=own)
+    assert [step.text for step in next_steps(condition)] == ["fix a", "fix b"]
+    assert [step.text for step in next_steps(condition, service="b")] == ["fix b"]
