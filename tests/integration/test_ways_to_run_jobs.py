@@ -91,7 +91,8 @@ class Site:
     def advised_command(self, service):
         """Return a function that runs the first Docker command that `status` gives a service."""
         pattern = rf"`docker (service [^`]*{self.name(service)}\b[^`]*)`"
-        command = eventually(lambda: re.search(pattern, self.to_do()))[1]
+        eventually(lambda: re.search(pattern, self.to_do()))
+        command = re.search(pattern, self.to_do())[1]
         return lambda: self.docker(*command.split())
 
     def to_do(self):

@@ -24,7 +24,6 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import RETRY_AT_ONCE, USUAL_STEPS
 from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
 
 LONGEST_START = 5.0
@@ -140,7 +139,9 @@ def block_reason(error: str) -> Reason:
 def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     """Return the reason and the remedy for the error of a task that did not start."""
     reason = block_reason(error)
-    return reason, in_words(steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name)
+    return reason, in_words(
+        steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name
+    )
 
 
 def steps_for_error(service: Service, error: str) -> Steps:

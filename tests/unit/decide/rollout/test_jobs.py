@@ -19,7 +19,6 @@ from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step
-from tests.support.builders import shown
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -29,6 +28,7 @@ from tests.support.builders import (
     plan_of,
     secret_of,
     service_of,
+    shown,
     task_of,
     world_of,
 )
