@@ -220,6 +220,18 @@ def test_label_write_restarts_a_running_update(side: SwarmSide, api: str) -> Non
     assert kept <= set(side.running(api))
 
 
+def test_label_write_leaves_no_new_task_waiting(side: SwarmSide) -> None:
+    """The task that waits for its predecessor to stop outlives the updater that created it."""
+    side.secret("one")
+    side.secret("two")
+    api = side.deploy("api", "one", 1, "pause", Order="stop-first")
+    side.until_running(api, "one")
+    side.roll(api, "two")
+    side.until(lambda: len(side.tasks(api)) > 1)
+    side.label(api, "x")
+    side.until_running(api, "two")
+
+
 def test_no_op_write_hides_a_running_update(side: SwarmSide, api: str) -> None:
     """The update continues, but is reported neither as running nor as completed."""
     side.roll(api, "two")

@@ -4,7 +4,7 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
 
 - An *updater* brings the tasks of a service to one spec. Another spec supersedes it; the same spec
   written once more does not, and since every write clears ``UpdateStatus``, the updater then
-  reports nothing.
+  reports nothing. The tasks that a superseded one has created still start.
 - The next slot begins as soon as the previous slot's new task runs. A slot that has begun is
   finished even if the update has been stopped by then.
 - With ``start-first`` a task that fails before it runs leaves the old one of its slot alone.
@@ -72,6 +72,7 @@ class Orchestrator:
         self._updaters: dict[str, Updater] = {}
         self._written: set[str] = set()
         self._delayed: dict[str, float] = {}
+        self._left_waiting: dict[str, list[str]] = {}
         self.hasty = False
 
     def written(self, service: Json) -> None:
@@ -137,8 +138,14 @@ class Orchestrator:
                     task["DesiredState"] = "shutdown"
                     if is_restarted(task):
                         self._start_successor(service, task)
-                elif self._delayed.get(task["ID"], inf) <= self._store.clock():
+                elif self._may_start(task["ID"]):
                     task["DesiredState"] = "running"
+
+    def _may_start(self, task_id: str) -> bool:
+        if task_id in self._left_waiting:
+            old_tasks = map(self._cluster.find, self._left_waiting[task_id])
+            return all(old is None or ended(old) for old in old_tasks)
+        return self._delayed.get(task_id, inf) <= self._store.clock()
 
     def _start_successor(self, service: Json, former: Json) -> None:
         delay = former["Spec"]["RestartPolicy"]["Delay"] / _NANO
@@ -187,7 +194,8 @@ class Orchestrator:
         updater = self._updaters.get(service["ID"])
         if updater and updater.spec == service["Spec"]:
             return
-        self._updaters.pop(service["ID"], None)
+        if updater:
+            self._left_waiting |= self._updaters.pop(service["ID"]).waiting
         state = _state(service)
         if not self._dirty_slots(service):
             if state in _MOVING:
