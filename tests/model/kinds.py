@@ -76,7 +76,7 @@ class Exiting(Promises):
 
     Attributes:
         count: The count of ``a`` in its stack file.
-        cut_short: Ids of the secrets that the spec of ``a`` had when a deploy came.
+        cut_short: Ids of the secrets that the spec of a worker had when a deploy came.
     """
 
     def __init__(self) -> None:
@@ -84,6 +84,7 @@ class Exiting(Promises):
         self.form: Form | None = None
         self.count = 0
         self.cut_short: set[str] = set()
+        self.b_has_exited = False
 
     def a_becomes(
         self, form: str, count: int, action: str, *, scales: bool, declared: bool
@@ -158,6 +159,7 @@ class Exiting(Promises):
             )
 
         self.is_blameless, self.swarm_was_impaired = False, True
+        self.b_has_exited = True
         restart_on("on-failure")
         self.time_passes(6)
         self.swarm.workers["b"] = 0
@@ -232,7 +234,7 @@ class ExitingInAStack(Stack, Exiting):
 
     def awaits_only_a_deploy(self, version_id: str) -> bool:
         """A deploy has stopped a worker's run on the version, and all servers have run it."""
-        if self.form is None or self.has_a_job or version_id not in self.cut_short:
+        if version_id not in self.cut_short:
             return False
         secret = self.look().mirror_by_id[version_id].secret
         (configured,) = (each for each in self.desired.secrets if each.name == secret)
@@ -244,8 +246,11 @@ class ExitingInAStack(Stack, Exiting):
 
     def a_deploy_begins(self) -> None:
         super().a_deploy_begins()
-        if self.form:
+        if self.form and not self.has_a_job:
             self.cut_short |= ids(self.spec_of_a())
+        if self.b_has_exited:
+            # Nothing tells a server that has exited with 0, and is restarted, from a worker.
+            self.cut_short |= ids(self.swarm.service(self.ids["b"])["Spec"])
 
     def as_in_the_file(self, spec: Json) -> None:
         if self.form and spec["Name"] == "a":

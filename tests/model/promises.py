@@ -138,7 +138,7 @@ class Promises(Bench):
         """I7. A service that lacks tasks is rolled back without waiting for a place."""
         self._follow_updates()
         versions, raw = self.look().mirror_by_id, self.swarm.service(service_id)
-        left = {versions[i].secret: versions[i].order for i in before - after}
+        left = {versions[i].secret: versions[i].order for i in before - after if i in versions}
         is_rollback = any(
             versions[i].order < left.get(versions[i].secret, ()) for i in after - before
         )

@@ -106,6 +106,11 @@ class Stack(Promises):
             self.deployed()
         super().tick()
 
+    def time_passes_unseen(self, times: int) -> None:
+        """No alias is restored while no bridge runs."""
+        self._missing_since = {}
+        super().time_passes_unseen(times)
+
     def _references(self, service: str) -> list[Json]:
         references = []
         for secret in self.desired.secrets:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
 
+from bridge.errors import SwarmRefused
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.labels import ALIAS_OF, PREFIX
 from tests.model.leased import NAMES
@@ -39,6 +42,11 @@ class CleanUps(Stack):
             assert Reason.STATE_LOST in {hold.reason for hold in self.plan.holds}
             assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
         self.operator.resume("", "")
+
+    def edited(self, *args, **kwargs):
+        """The engine refuses any update of a spec that names a removed Docker secret."""
+        with suppress(SwarmRefused):
+            super().edited(*args, **kwargs)
 
     def a_cycle_has_ended(self):
         super().a_cycle_has_ended()

@@ -179,6 +179,8 @@ class LeasedDeploys(Stack, LeasedModel):
     def has_a_value_for(self, secret):
         if secret not in LEASED:
             return True
+        if self.leases.database_away:
+            return False  # Vault can issue nothing
         return not self.needs_people(secret) and self.calm_for(secret) > 0
 
     def spoil(self, version_id):

@@ -182,7 +182,8 @@ class LeasedModel(LeasedMachine):
         for version in (versions[i] for i in sorted(after - before)):
             if version.leased is None:
                 continue
-            left = [versions[i] for i in before if versions[i].secret == version.secret]
+            known = (versions[i] for i in before if i in versions)  # a clean-up may remove one
+            left = [former for former in known if former.secret == version.secret]
             forward = all(m.identity < version.identity for m in left)
             if forward and version.leased.lease and self.credential(version).by != "people":
                 token = self.leases.tokens.get(version.leased.accessor)
