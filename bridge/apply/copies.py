@@ -72,11 +72,13 @@ class CopyingSwarm:
         in_specs = frozenset[str]().union(*(service.docker_ids for service in view.services))
         own = (s for s in view.secrets if s.labels.get(INSTANCE) == self._instance)
         for name, secrets in grouped((s.labels.get(SECRET, ""), s) for s in own).items():
+            # After a rollback a spec may name a removed one, which protects nothing.
+            existing = [secret for secret in secrets if not secret.removed]
             yield Keepers(
                 name=name,
                 versions=view.mirrors_of(self._instance, name),
-                existing=[secret for secret in secrets if not secret.removed],
-                in_specs=[secret.id for secret in secrets if secret.id in in_specs],
+                existing=existing,
+                in_specs=[secret.id for secret in existing if secret.id in in_specs],
                 in_state={copy.id: copy for copy in self._in_state.get(name, ())},
             )
 

@@ -5,6 +5,7 @@ import pytest
 from bridge.model.reasons import Reason
 from tests.model.kinds import KindDeploys, Kinds
 from tests.model.test_advice import Advised, LeasedAdvised
+from tests.model.test_clean_ups import TidyDeploys, TidyLeasedDeploys
 from tests.model.test_deploys import Deploys, FileDeploys, LeasedDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
@@ -319,4 +320,75 @@ def test_a_deleted_version_that_an_operator_chose_can_be_approved():
     model.all_deployed_again_after_a_rollback(path="db", replicas=3, same=False)
     model.time_passes(times=4, choice=6)
     assert model.advice_taken == ["approve db --all-waves"]
+    model.teardown()
+
+
+def test_two_corrections_cure_a_service_that_failed_on_both_predecessors():
+    """No try alone can succeed, and no version is good."""
+    model = TidyDeploys()
+    model.begin(
+        actions=("rollback", "pause", "rollback"),
+        replicas=(3, 3, 2),
+        in_flight=3,
+        everybody=False,
+        lags=True,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=False,
+    )
+    model.time_passes(times=8)
+    model.cleaned_up_during_a_rotation(path="key", kind="poison", cycles=1, stopped=False)
+    model.another_bridge_acts()
+    model.one_cycle()
+    model.falls_ill(name="b")
+    model.cleaned_up_during_a_rotation(path="db", kind="poison", cycles=1, stopped=False)
+    model.deployed_in_a_loop(every=7)
+    model.time_passes(times=8)
+    model.teardown()
+
+
+def test_a_spec_that_names_only_removed_secrets_protects_no_copy():
+    """I10: the state config must keep the lease, or the next clean-up loses it."""
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("pause", "pause"),
+        replicas=(1, 2),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=None,
+        verified=True,
+        kind="static",
+        crashes=False,
+    )
+    model.deployed_and_cleaned_up(stopped=False)
+    model.rolled_back_by_hand(name="b")
+    model.cleaned_up_during_a_rotation(name="db", kind="poison", cycles=7, stopped=True)
+    model.teardown()
+
+
+def test_a_rollback_to_a_removed_secret_is_no_instruction():
+    """I17: the engine refuses every update that keeps the name."""
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("pause", "rollback"),
+        replicas=(1, 2),
+        in_flight=1,
+        everybody=False,
+        lags=True,
+        default=20.0,
+        longest=200.0,
+        every=90.0,
+        verified=False,
+        kind="static",
+        crashes=True,
+    )
+    model.all_credentials_are_lost(first="mq", gap=0)
+    model.time_passes(times=3)
+    model.a_role_is_moved_and_deleted(seconds=3)
+    model.a_whole_rotation(name="db", kind="late", how="first")
+    model.secrets_are_cleaned_up(stopped=False)
+    model.rolled_back_by_hand(name="b")
     model.teardown()

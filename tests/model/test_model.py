@@ -88,8 +88,16 @@ class Model(Claims, Withdrawals):
                 own and own.by == By.SERVICE and is_rollback and (version.good or had)
             )
             assert own is None or own.by == By.SUSPECT or service_at_fault, (own, service_id)
-            assert own is None or service_at_fault or len(after - before) == 1
+            is_alone = len(after - before) == 1 or self.has_failed_on_all(
+                service_id, before - after
+            )
+            assert own is None or service_at_fault or is_alone
             assert everywhere is None or (is_rollback and everywhere.by == By.FAILURE), everywhere
+
+    def has_failed_on_all(self, service_id: str, version_ids: frozenset[str]) -> bool:
+        """Suspects that each replace a failed version can only be tried together."""
+        versions = map(self.look().mirror_by_id.get, version_ids)
+        return all(version and version.is_quarantined_for(service_id) for version in versions)
 
     def returns_from_a_failed_rollback(self, service_id: str, version: SecretVersion) -> bool:
         """Return whether it baked on a version that an operator left for an older, failed one."""

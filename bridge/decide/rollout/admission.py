@@ -464,6 +464,8 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
     moving = rollout.moving or rollout.service.update in MOVING
     stopped = bool(rollout.status.changes) and not moving
     if rollout.unhealthy or stopped:
+        if not moving and _cure_only_together(suspects):
+            return
         message = "waits until the service has its full number of tasks"
         for binding in suspects:
             # Without a running update, nothing will restore the service by itself.
@@ -475,6 +477,18 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
         suspects = suspects[1:]  # the first one has its try now
     for binding in suspects:
         yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+
+
+def _cure_only_together(suspects: Sequence[Binding]) -> bool:
+    """Return whether several suspects each replace a version that failed on the service too.
+
+    Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
+    """
+    replace_failed = (
+        binding.current and binding.current.is_quarantined_for(binding.service.id, *FAILURES)
+        for binding in suspects
+    )
+    return len(suspects) > 1 and all(replace_failed)
 
 
 def _rollback_lease_in_doubt(case: _Case) -> Iterator[Hold]:

@@ -59,6 +59,8 @@ class Binding:
         ends: A warning that the engine will stop expanding the file as a template; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
+        dangling: Whether the spec names a Docker secret that is gone, as after a rollback to a
+            previous spec. No task starts then, and the engine refuses any update that keeps it.
     """
 
     service: Service
@@ -73,6 +75,7 @@ class Binding:
     ends: str = ""
     on_alias: bool = False
     unknown_alias: str | None = None
+    dangling: bool = False
 
     @property
     def name(self) -> str:
@@ -99,9 +102,9 @@ class Binding:
 
     @property
     def lost(self) -> bool:
-        """Whether the service has lost the file, as through a stack deploy, not a rollback."""
+        """Whether the service has lost the file: by a stack deploy, or with its Docker secret."""
         if self.files.references:
-            return False
+            return self.dangling
         service_id = self.service.id
         return any(
             version.rolled(service_id) and not version.is_quarantined_for(service_id)
@@ -261,7 +264,14 @@ def _bind(
     wanted = suspect or target.for_service(service.id)
     if current and awaits_verdict_of_try(current, service) and current in target.mirrors:
         wanted = current  # any write would replace the suspect's one try
-    binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
+    binding = Binding(
+        service=service,
+        target=target,
+        current=current,
+        wanted=wanted,
+        files=files,
+        dangling=bool(_dangling(files, swarm)),
+    )
     if current and (rollback := rollback_target(service, target, current, swarm)):
         return _bind_rollback(binding, Files(references=references), current, rollback)
     if wanted is None or _stays(binding, wanted):
@@ -278,8 +288,16 @@ def _bind(
 
 def _has_only(version: SecretVersion, ids: set[str], files: Files, swarm: SwarmView) -> bool:
     """Return whether a service with the versions ``ids`` has no other, nor an unknown alias."""
+    if any(ref.file in version.available for ref in _dangling(files, swarm)):
+        return False  # an alias has the bytes of the Docker secret that is gone
     has_unknown = any(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references)
     return ids == {version.id} and not has_unknown
+
+
+def _dangling(files: Files, swarm: SwarmView) -> list[Reference]:
+    if swarm.blind:
+        return []  # a Docker secret that is not understood still exists
+    return [ref for ref in files.references if not swarm.exists(ref.docker_id or ref.secret_id)]
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:

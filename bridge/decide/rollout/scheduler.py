@@ -170,6 +170,8 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
 
 def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     service_id = rollout.service.id
+    if any(binding.dangling for binding in rollout.ready):
+        return Reason.DRIFTED, "its spec names a Docker secret that was removed"
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"

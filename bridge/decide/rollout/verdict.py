@@ -424,6 +424,8 @@ def _is_rejected_by_operator(
         return False  # it only undid the bridge's repair of a stack deploy
     if current and current.id in target.ended:
         return False  # it led to a retired credential, on which the service would stay broken
+    if binding.dangling and (current is None or current.is_gone):
+        return False  # it led to a Docker secret that was removed, so no task can start
     if current and current in target.mirrors and change.version.order < current.order:
         return False  # it led to a newer version
     return _was_in_previous_spec(previous, change.version, rollout)

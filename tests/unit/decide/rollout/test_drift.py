@@ -14,7 +14,10 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.service import UpdateState
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import ROLL
 from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
@@ -83,3 +86,15 @@ def test_lost_labels_cause_no_rollback(*, away: bool) -> None:
     assert "vault-bridge adopt db" in next_step(plan.conditions[0], cause=Reason.NOT_OWNED)
     world = world_of(document(1), secrets, [service_of("api", "db_v2")])
     assert actions_of(plan_of(desired_of("api"), world), RollService)
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_a_rollback_by_hand_counts_only_if_its_target_exists(exists: bool) -> None:
+    record = RollRecord(before=(), index=1, at=timestamp(NOW - 500), done=timestamp(NOW - 490))
+    secrets = [secret_of(2, labels={**GOOD, f"{ROLL}id-api": record.write()})]
+    secrets += [secret_of(1, labels=GOOD)] if exists else []
+    state, previous = UpdateState.ROLLBACK_COMPLETED, frozenset({"id-db_v2"})
+    api = service_of("api", "db_v1", update=state, previous=previous, update_started=NOW - 60)
+    plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api]))
+    assert bool(actions_of(plan, RollService)) is not exists
+    assert (plan.conditions[0].reason == Reason.SET_ASIDE) is exists
