@@ -109,17 +109,17 @@ def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
-    """Degrade the secrets that changed last, and those whose version is not good yet."""
+    """Degrade the secrets that changed last, and those whose version is unproven or has ended."""
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
     last = _changed_last(rollout)
     hint = ""
     if len(last) < len(versions):
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
     for version in versions:
-        if version.secret in last or not version.good:
+        if version.secret in last or not version.good or rollout.bindings[version.secret].has_ended:
             message = error + hint + _unproven_note(rollout, version)
             rollout.report(version.secret, State.DEGRADED, reason, message, steps)
-        else:
+        elif rollout.conditions[version.secret].state == State.SYNCED:  # else a change is due
             rollout.report(version.secret, State.SYNCED, reason, f"it is unhealthy{hint}")
 
 

@@ -6,12 +6,17 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import UNUSED
+from bridge.model.versions.labels import ENDED, RETIRING, UNUSED
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
+    LIVES,
     NOW,
+    ROLE,
     desired_of,
     document,
+    generation_secret,
+    leased,
+    leased_world,
     plan_of,
     secret_of,
     service_of,
@@ -84,3 +89,20 @@ def test_all_secrets_are_suspected_if_none_changed_later_than_the_others() -> No
         by_secret = conditions(ago)
         assert {condition.state for condition in by_secret.values()} == {State.DEGRADED}
         assert "changed last" not in by_secret["db"].message
+
+
+def test_a_credential_that_has_ended_is_suspected_although_another_secret_changed_last() -> None:
+    at = timestamp(NOW - 300)
+    rolled = {"vault-bridge.roll.id-api": RollRecord(before=(), index=5, at=at, done=at).write()}
+    secrets = [
+        generation_secret(1, labels={RETIRING: at, ENDED: at}),
+        secret_of(2, name="mail", path=PATHS["mail"], labels=rolled),
+    ]
+    service = service_of("api", "db_v1", "mail_v2", desired_tasks=2)
+    lives = {ROLE: LIVES, PATHS["mail"]: document(2)}
+    world = leased_world(
+        secrets, [service], lives=lives, tasks=[task_of(service, "db_v1", "mail_v2")]
+    )
+    desired = desired_of(secrets=[leased("api"), wanted("mail", "api", path=PATHS["mail"])])
+    (of_api,) = plan_of(desired, world).conditions[0].services
+    assert of_api.state == State.DEGRADED
