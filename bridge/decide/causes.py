@@ -152,9 +152,11 @@ def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> R
     # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
     if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
         return None
-    if condition.reason.family == Family.FAILED or condition.reason == Reason.CHANGED_MEANWHILE:
-        return inner
-    return None
+    return inner if _is_cured_by_a_new_value(condition.reason) else None
+
+
+def _is_cured_by_a_new_value(reason: Reason) -> bool:
+    return reason.family == Family.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
 def _obstacle_to_new_value(target: Target, context: Context) -> Hold | None:

@@ -149,12 +149,19 @@ def _entry(source: str, file: Reference | FileFields) -> str:
     return f"{{{', '.join(fields)}}}"
 
 
+def _stale_use(case: _Case) -> RetiredUse | None:
+    use = retired_use(case.service, case.target, case.context.swarm, case.hand_made)
+    return use or _taken_away(case)
+
+
 def _taken_away(case: _Case) -> RetiredUse | None:
     """Return the deploy that has left a service without a file that it had; None if none has."""
     service, binding = case.service, case.binding
     if binding.files.references or binding.back or service.update in ROLLED_BACK:
         return None
-    if any(v.aside_for(service.id) or service.id in v.blocks for v in case.target.own):
+    if any(
+        v.is_quarantined_for(service.id) or v.is_blocked_for(service.id) for v in case.target.own
+    ):
         return None  # the bridge may have rolled it back to a spec without the file
     had_file = any(version.id in (service.previous or ()) for version in case.target.own)
     if not (binding.swap and (binding.lost or had_file)):
@@ -179,7 +186,7 @@ def _observe(case: _Case, stored: StaleDeploy | None) -> tuple[StaleDeploy | Non
         return deploy, _record_deploy(case, deploy, Reason.RELEASE_ROLLED_BACK)
     if not (service.stack or is_rolled_back_by_swarm(service)):
         return stored, None  # a manual change has no stack file to repeat it
-    use = retired_use(service, case.target, case.context.swarm, case.hand_made) or _taken_away(case)
+    use = _stale_use(case)
     if use is None:
         return stored, None
     if stored is None or _is_another_deploy(case, use, stored):

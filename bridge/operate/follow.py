@@ -185,5 +185,6 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
     resumed = (n for n, pending in view.wishes.items() if pending.do == Do.RESUME)
     request = view.wishes.get(name or next(resumed, ""))
     if request and request.refused:
-        raise WishRefused(f"{request.do} of {name}: {request.refused}")
+        hint = f"`vault-bridge status {name}` gives the next steps" if name else ""
+        raise WishRefused(f"{request.do} of {name}: {request.refused}", hint=hint)
     return request

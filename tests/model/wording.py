@@ -13,11 +13,10 @@ _SCALED = re.compile(r"scale (\S+) to 0[^`]*`[^`]*`: `on_finished_job: scale_to_
 
 
 def messages_hold_no_command(plan):
-    """A refusal is the stored reply to an operator's command, and keeps its hint."""
+    """Commands are the steps' business, which know when they help."""
     services = (service for condition in plan.conditions for service in condition.services)
     for reported in (*plan.holds, *plan.notices, *plan.conditions, *services):
-        is_reply = reported.reason == Reason.WISH_REFUSED
-        assert is_reply or not _COMMAND.search(reported.message), reported.message
+        assert not _COMMAND.search(reported.message), reported.message
 
 
 def no_advised_key_is_set(desired, world, plan):

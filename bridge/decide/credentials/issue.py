@@ -73,23 +73,14 @@ def mint(
     if newest is None and isinstance(document, StaticDocument):
         role, rotate = _first_role(role, document)
     labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
-    vault_request = asked_in_vault(target, newest, context.vault) if newest else None
-    if not rotate and _password_is_older(role, document, vault_request):
-        # It may be the password that has leaked, so the request stays open for the next generation.
-        vault_request = None
-        labels[REQUESTS_AFTER] = timestamp(0)
-    elif isinstance(document, StaticDocument) and (written := _last_request(target, context)):
-        labels[REQUESTS_AFTER] = written
-    requester_labels = vault_request.label if vault_request else {}
-    if rotate or not isinstance(document, StaticDocument):  # else the password is not a new one
-        requester_labels = {**_operator_label(target, context), **requester_labels}
+    requester_labels, position = _answered_requests(target, newest, role, context, rotate=rotate)
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
         version=number,
         content=secret.content,
         docker_name=docker_name,
-        labels=labels | requester_labels,
+        labels=labels | position | requester_labels,
         reason=reason,
         why=why,
         role=role,
@@ -100,6 +91,28 @@ def mint(
         issuer=_issuer_fingerprint(document),
         request=" ".join(requester_labels.values()),
     )
+
+
+def _answered_requests(
+    target: Target, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the labels of the requests that a generation answers, and ``REQUESTS_AFTER``.
+
+    A static password from before a request may be the one that has leaked, so that request stays
+    open for the next generation.
+    """
+    vault_request = asked_in_vault(target, newest, context.vault) if newest else None
+    in_vault = vault_request.label if vault_request else {}
+    by_operator = _operator_label(target, context)
+    document = context.vault.paths.get(target.secret.source)
+    if not isinstance(document, StaticDocument):
+        return by_operator | in_vault, {}
+    if not rotate:
+        by_operator = {}  # no clock that Vault shares shows which came first
+        if _password_is_older(role, document, vault_request):
+            return {}, {REQUESTS_AFTER: timestamp(0)}
+    written = _last_request(target, context)
+    return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
 
 
 def _was_replaced_in_vault(generation: Generation) -> bool:

@@ -19,7 +19,7 @@ from bridge.model.advice.step import (
     Step,
     Steps,
 )
-from bridge.model.advice.table import ROTATE, USUAL_STEPS
+from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
 from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import OF, By, versions_in
@@ -291,9 +291,7 @@ def steps_without_target(service: Service, target: Target, current: SecretVersio
     """Return the steps for a service that must leave its version, and has no rollback target."""
     steps = (*undo_steps(target, service.id), *USUAL_STEPS[Reason.NO_WAY_BACK])
     if former := _withheld_former(target, current):
-        command = Command("rollback", to=former.docker_name)
-        when = "that value is still valid and safe"
-        steps += (Step(f"return to {former.docker_name}", command, when=when),)
+        steps += (return_by_name(former.docker_name),)
     return tuple(dict.fromkeys(steps))
 
 

@@ -12,6 +12,7 @@ from bridge.decide.services.observed import is_own
 from bridge.model.configuration.desired import wave_of
 from bridge.model.cycle.actions import Chain, RollService, rolled_service
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
 
 LONGEST_ELECTION = 20.0
@@ -176,14 +177,20 @@ def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
     if any(new.rolled(service_id) for _, new in moves):  # it returns to a version that it had
-        for _, new in moves:
-            if request := new.asked_of(service_id):
-                return Reason.WISHED, f"an operator asked for it by `{request.do}`"
-        if any(binding.on_alias for binding in rollout.ready):
-            return Reason.ALIAS_SWITCHING, "it leaves the alias, which is about to be switched"
-        if any(binding.lost for binding in rollout.ready):
-            return Reason.DRIFTED, "somebody has taken its file away"
-        return Reason.DRIFTED, "it was moved away from the newest version"
+        return _return_reason(rollout, [new for _, new in moves])
     if all(old and old.identity == new.identity for old, new in moves):
         return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"
     return Reason.NEW_VERSION, "a newer version is mirrored"
+
+
+def _return_reason(
+    rollout: ServiceRollout, versions: Sequence[SecretVersion]
+) -> tuple[Reason, str]:
+    for version in versions:
+        if request := version.asked_of(rollout.service.id):
+            return Reason.WISHED, f"an operator asked for it by `{request.do}`"
+    if any(binding.on_alias for binding in rollout.ready):
+        return Reason.ALIAS_SWITCHING, "it leaves the alias, which is about to be switched"
+    if any(binding.lost for binding in rollout.ready):
+        return Reason.DRIFTED, "somebody has taken its file away"
+    return Reason.DRIFTED, "it was moved away from the newest version"

@@ -14,14 +14,14 @@ from bridge.decide.decision import Decision, one_by_one
 from bridge.decide.versions.adoption import adoption, released
 from bridge.decide.versions.commands import (
     chosen,
-    destroyed_hint,
     destroyed_message,
     left_by_hand,
     lifted,
 )
-from bridge.decide.versions.content_change import cannot_resync
 from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
+from bridge.model.advice.step import Command, Step, Steps
+from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import UNREACHABLE, Reason
@@ -62,7 +62,7 @@ def carry_out_wishes(targets: Iterable[Target], context: Context) -> Wishes:
     """Return the actions for pending requests, and a hold for each refused one."""
     targets = tuple(targets)
     answered = {t.secret.name: chain for t in targets if (chain := _carry_out(t, context))}
-    refusals = (_refusal_hold(target.secret.name, context.swarm) for target in targets)
+    refusals = (_refusal_hold(target, context.swarm) for target in targets)
     decision = Decision(
         chains=tuple(answered.values()),
         holds=tuple(refusal for refusal in refusals if refusal),
@@ -171,8 +171,9 @@ def _forget(
     return (*given_back, *removed)
 
 
-def _refusal_hold(name: str, swarm: SwarmView) -> Hold | None:
+def _refusal_hold(target: Target, swarm: SwarmView) -> Hold | None:
     """Return the hold that reports a refused request, until another one replaces it."""
+    name = target.secret.name
     request = swarm.wishes.get(name)
     if request is None or not request.refused:
         return None
@@ -180,7 +181,30 @@ def _refusal_hold(name: str, swarm: SwarmView) -> Hold | None:
         secret=name,
         reason=Reason.WISH_REFUSED,
         message=f"{request.do} was refused: {request.refused}",
+        steps=_steps_after_refusal(target, request),
     )
+
+
+def _steps_after_refusal(target: Target, request: OperatorRequest) -> Steps:
+    """Return other ways to the goal of a refused request; none if the usual steps fit."""
+    match request.do:
+        case Do.ROLLBACK:
+            steps = USUAL_STEPS[Reason.NO_WAY_BACK]
+            version = chosen(target.mirrors, request)
+            if version and version.id not in target.ended:
+                steps += (return_by_name(version.docker_name),)
+            return steps
+        case Do.RESYNC:
+            return (
+                Step("use the version that is set aside", Command("retry")),
+                Step("undo its rollback", Command("resume")),
+                ROTATE,
+                Step("correct what the message names, and ask again", Command("resync")),
+            )
+        case Do.ADOPT:
+            return (Step("correct what the message names, and ask again", Command("adopt")),)
+        case _:
+            return ()
 
 
 def _rollback(
@@ -192,13 +216,13 @@ def _rollback(
     if rollback_target.id in target.ended:
         return (
             f"{Reason.CREDENTIAL_ENDED}: the credential of generation {request.to} is no longer"
-            f" valid; `vault-bridge rotate {rollback_target.secret}` makes a new one"
+            " valid"
         )
     if (
         target.deletion_of(rollback_target) == Deletion.DESTROYED
         and request.deletion != Deletion.DESTROYED
     ):
-        return f"{destroyed_message(rollback_target)}; {destroyed_hint(rollback_target)}"
+        return destroyed_message(rollback_target)
     why = "an operator rolled back" + (f": {request.why}" if request.why else "")
     notes = list(_allow_withheld(target, rollback_target, request))
     notes += [
@@ -235,7 +259,7 @@ _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 
 def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
     """Return () once the current version is recreated, why it cannot be, or None meanwhile."""
-    obstacle, shape = cannot_resync(target.secret), target.secret.content.shape
+    obstacle, shape = target.secret.source.not_remade, target.secret.content.shape
     if obstacle:
         return obstacle
     if request.shape != shape:
@@ -262,10 +286,8 @@ def _resync_result(target: Target, shape: str) -> tuple[Annotate, ...] | str | N
     if failed is None:
         return None
     mark = next(iter(failed.asides.values()))
-    command = "resume" if mark.by == By.OPERATOR else "retry"
     return (
-        f"{failed.docker_name} was made as the configuration is now and is set aside ({mark.why}):"
-        f" `vault-bridge {command} {failed.secret}` uses it again"
+        f"{failed.docker_name} was made as the configuration is now and is set aside ({mark.why})"
     )
 
 

@@ -56,12 +56,11 @@ def _final_rule(backoff: Backoff) -> str | None:
 
 
 def _remedy(secret: DesiredSecret, docker_name: str) -> str:
-    command = f"`vault-bridge adopt {secret.name}`"
     if any(fnmatchcase(docker_name, pattern) for pattern in secret.adopt_names):
-        return f"give the guard the bridge's configuration, and repeat {command}"
+        return "the guard has another configuration than the bridge"
     return (
         f"the bridge tries again once its entry {secret.name} below `secrets` has"
-        f" `adopt_names: [{docker_name}]`. For a secret of a tree, {command} prints the entry"
+        f" `adopt_names: [{docker_name}]`. For a secret of a tree, the command prints the entry"
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from bridge.model.reasons import Owner, Reason
@@ -25,10 +25,11 @@ class Command:
     """
 
     name: Literal["adopt", "approve", "forget", "resume", "resync", "retry", "rollback", "rotate"]
-    _: KW_ONLY
-    flag: Literal["all-waves", "outside-windows", "revoke-first"] | None = None
-    to: int | str | None = None
-    for_all: bool = False
+    flag: Literal["all-waves", "outside-windows", "revoke-first"] | None = field(
+        default=None, kw_only=True
+    )
+    to: int | str | None = field(default=None, kw_only=True)
+    for_all: bool = field(default=False, kw_only=True)
 
     @property
     def form(self) -> str:
@@ -102,12 +103,11 @@ class Step:
 
     text: str
     action: StepAction | None = None
-    _: KW_ONLY
-    when: str | None = None
-    then: bool = False
-    kinds: tuple[str, ...] = ()
-    by: Owner = Owner.BRIDGE
-    page: str | None = None
+    when: str | None = field(default=None, kw_only=True)
+    then: bool = field(default=False, kw_only=True)
+    kinds: tuple[str, ...] = field(default=(), kw_only=True)
+    by: Owner = field(default=Owner.BRIDGE, kw_only=True)
+    page: str | None = field(default=None, kw_only=True)
 
     def applies_to(self, kind: str) -> bool:
         """Return whether the step makes sense for a source type; any other type counts as KV."""

@@ -61,6 +61,13 @@ CORRECT_PATH = Step("correct the path in the configuration")
 RENDER_NEXT_RUN = replace(_RENDER, text="deploy its next run with the names that this prints")
 CURRENT_NAMES = (GIVE_ALIAS, _NAME_ALIAS, _RENDER)
 
+
+def return_by_name(docker_name: str) -> Step:
+    """Return the rollback to a withheld version, which only an operator may choose."""
+    when = "that value is still valid and safe"
+    return Step(f"return to {docker_name}", Command("rollback", to=docker_name), when=when)
+
+
 _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.ROLL_FAILED: (
         Step("see why", _LOGS, page="how-to/runbook.md#a-service-failed-on-a-new-version"),

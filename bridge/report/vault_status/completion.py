@@ -100,9 +100,12 @@ def former_value(
         return "unchanged"
     if unretired(complete, versions, swarm):
         return "in use"
+    return "unused" if others or _had_a_generation_before(complete) else "none"
+
+
+def _had_a_generation_before(version: SecretVersion) -> bool:
     # A generation is pruned as soon as its credential has ended, so only the number shows it.
-    had_another = complete.identity.source.leased and complete.identity.version > 1
-    return "unused" if others or had_another else "none"
+    return version.identity.source.leased and version.identity.version > 1
 
 
 def replaced_number(

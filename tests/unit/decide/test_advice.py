@@ -11,7 +11,18 @@ from bridge.model.advice.step import ISSUED, KV, Command, OwnSteps, Step, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, State
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.sources.kinds import KINDS
+from tests.support.builders import (
+    BORN,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
 
 
 def held(reason, **fields):
@@ -65,3 +76,22 @@ def test_each_service_gets_its_own_steps():
     condition = held(Reason.WOULD_RERUN, own_steps=own)
     assert [step.text for step in next_steps(condition)] == ["fix a", "fix b"]
     assert [step.text for step in next_steps(condition, service="b")] == ["fix b"]
+
+
+def _after_refusal(request, *secrets):
+    wishes = {"db": replace(request, refused="no")}
+    world = world_of(document(2), secrets, [service_of("api", "db_v1")], wishes=wishes)
+    (condition,) = plan_of(desired_of("api"), world).conditions
+    return actions(condition, cause=Reason.WISH_REFUSED)
+
+
+@pytest.mark.parametrize(("by", "command"), [(By.FAILURE, "retry"), (By.OPERATOR, "resume")])
+def test_a_refused_resync_gets_the_command_that_lifts_the_quarantine(by, command):
+    second = secret_of(2, labels={aside_label("id-api"): Quarantine(by, BORN, "why").write()})
+    advised = _after_refusal(OperatorRequest(do=Do.RESYNC, at=BORN), secret_of(1), second)
+    assert advised == [Command(command), Command("resync")]
+
+
+def test_a_refused_rollback_is_advised_by_name():
+    request = OperatorRequest(do=Do.ROLLBACK, at=BORN, to=1)
+    assert Command("rollback", to="db_v1") in _after_refusal(request, secret_of(1), secret_of(2))

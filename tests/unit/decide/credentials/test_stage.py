@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -42,6 +43,7 @@ from tests.support.builders import (
     plan_of,
     seen,
     service_of,
+    shown,
     tended,
 )
 
@@ -531,8 +533,11 @@ def test_rollback_to_an_ended_credential_is_refused() -> None:
     requests = {"db": OperatorRequest(do=Do.ROLLBACK, at="t", to=1)}
     plan = plan_for([over, generation_secret(2)], "db_v2", wishes=requests)
     assert "CredentialEnded" in refused(plan)
-    assert "`vault-bridge rotate db` makes a new one" in refused(plan)
     assert actions_of(plan, RollService) == []
+    requests = {"db": replace(requests["db"], refused=refused(plan))}
+    advice = shown(plan_for([over, generation_secret(2)], "db_v2", wishes=requests))
+    assert "`vault-bridge rotate db`" in advice
+    assert "rollback db --to" not in advice
 
 
 def test_first_generation_is_issued_despite_a_rotate_request() -> None:

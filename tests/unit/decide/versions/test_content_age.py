@@ -13,6 +13,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.text.times import moment
 from bridge.model.versions.labels import ADOPTED, CONTENT, SAME
+from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
     created,
@@ -255,7 +256,7 @@ def test_a_pending_patch_is_not_promised_to_clear_overdue():
     desired = desired_of(secrets=[replace(wanted("db", "api"), max_age=DAY)])
     plan = plan_of(desired, world_of(document(2), secrets, [service_of("api", "db_v1")]))
     (notice,) = (notice for notice in plan.notices if notice.reason == Reason.OVERDUE)
-    assert notice.message.endswith("write a new value in Vault")
+    assert next_step(plan.conditions[0], cause=notice.reason) == "write a new value to Vault"
 
 
 @pytest.mark.parametrize(

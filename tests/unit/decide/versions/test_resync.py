@@ -216,7 +216,7 @@ def test_failed_copy_is_rolled_back_to_the_former_copy() -> None:
     assert not actions_of(there, RollService)
     again = plan(made(), made(JSON, 1, QUARANTINE))
     assert not actions_of(again, CreateSecret)
-    assert "vault-bridge retry db" in refusal(again)
+    assert "is set aside" in refusal(again)
 
 
 def test_version_that_failed_in_its_former_content_is_recreated() -> None:
@@ -239,7 +239,7 @@ def test_rollback_names_the_copy_to_return_to() -> None:
     rolled_back = plan(made(), made(JSON, 1, OPERATOR), on=AGAIN, resync=False)
     (roll,) = actions_of(rolled_back, RollService)
     assert roll.swaps[0].to_name == "db_v3"
-    assert "vault-bridge resume db" in refusal(plan(made(), made(JSON, 1, OPERATOR)))
+    assert "is set aside" in refusal(plan(made(), made(JSON, 1, OPERATOR)))
 
 
 def test_resync_is_refused_on_lasting_errors_and_waits_on_transient_ones() -> None:
@@ -281,7 +281,7 @@ def test_a_generation_is_rotated_instead() -> None:
     service = service_of("api", "db_v1")
     desired = desired_of(secrets=[leased("api")])
     planned = plan_of(desired, leased_world([secret], [service], wishes=requests))
-    assert "vault-bridge rotate db" in refusal(planned)
+    assert refusal(planned) == ROLE.not_remade
     (notice,) = planned.notices
     assert "vault-bridge rotate db" in next_step(planned.conditions[0], cause=notice.reason)
     (mint,) = actions_of(plan_of(desired, leased_world([])), MintGeneration)
