@@ -11,6 +11,7 @@ from bridge.config.editor_schema import keys_at
 from bridge.config.yaml_file import Source
 from bridge.config.yaml_parser import Key
 from bridge.errors import Problem
+from bridge.model.configuration.auth import METHODS
 from bridge.model.text.suggestions import nearest
 
 _MESSAGES = {
@@ -26,8 +27,8 @@ _MESSAGES = {
     "dict_type": "a mapping is needed",
     "model_type": "a mapping is needed",
     "model_attributes_type": "a mapping is needed",
-    "union_tag_not_found": "`method` is needed: token, approle, jwt or cert",
-    "union_tag_invalid": "`method` is one of token, approle, jwt, cert",
+    "union_tag_not_found": f"`method` is needed: one of {', '.join(METHODS)}",
+    "union_tag_invalid": f"`method` is one of {', '.join(METHODS)}",
     "value_error": "{error}",
     "greater_than": "a number above {gt} is needed",
     "greater_than_equal": "a number of at least {ge} is needed",

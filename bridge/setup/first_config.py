@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from dataclasses import field as made_by
 
 from bridge.encode.yaml import inline
+from bridge.model.configuration.auth import METHODS
 from bridge.model.versions.names import is_valid_alias
 
 MOUNTED = "/run/secrets"
@@ -20,10 +21,8 @@ HTTP = 'http: {listen: "0.0.0.0:9180", token_file: /run/secrets/http_token}'
 """The configuration line that is needed if the stack publishes the status page."""
 
 CREDENTIALS: dict[str, tuple[tuple[str, str], ...]] = {
-    "approle": (("role_id_file", "role_id"), ("secret_id_file", "secret_id")),
-    "token": (("token_file", "token"),),
-    "jwt": (("jwt_file", "jwt"),),
-    "cert": (("cert_file", "cert"), ("key_file", "key")),
+    name: tuple((key, key.removesuffix("_file")) for key in method.file_keys)
+    for name, method in METHODS.items()
 }
 """For each method of login, the keys that name its files, and the names of these files."""
 
@@ -185,11 +184,11 @@ def _vault_lines(answers: Answers) -> Iterator[str]:
     yield from (f"  {key}: {scalar(value)}" for key, value in answers.vault_keys.items())
     yield "  auth:                     # the files are read again when they change"
     yield f"    method: {answers.method}"
-    if answers.role and answers.method in {"jwt", "cert"}:
+    if answers.role and METHODS[answers.method].takes_role:
         yield f"    role: {scalar(answers.role)}"
     for key, part in CREDENTIALS[answers.method]:
         yield f"    {key}: {scalar(answers.file(part))}"
-    if answers.auth_mount and answers.method != "token":
+    if answers.auth_mount and METHODS[answers.method].logs_in:
         yield f"    mount: {scalar(answers.auth_mount)}"
     if answers.secret_id_ttl and answers.method == "approle":
         yield f"    secret_id_ttl: {scalar(answers.secret_id_ttl)}   # 0s: no expiry"

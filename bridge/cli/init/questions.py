@@ -11,6 +11,7 @@ import click
 from click.core import ParameterSource
 
 from bridge.cli.output import say
+from bridge.model.configuration import auth
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from bridge.setup.first_config import Answers, FirstSecret
 
 
-METHODS = ("approle", "token", "jwt", "cert")
+METHODS = tuple(auth.METHODS)
 STACK, MACHINE = "stack", "machine"
 
 _GUARD = "guard"

@@ -24,6 +24,7 @@ class AppRole(AuthMethod):
 
     key: ClassVar[str] = "approle"
     display_name: ClassVar[str] = "AppRole"
+    file_keys: ClassVar[tuple[str, ...]] = ("role_id_file", "secret_id_file")
 
     role_id_file: str
     secret_id_file: str

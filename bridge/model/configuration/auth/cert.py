@@ -15,6 +15,8 @@ class CertLogin(AuthMethod):
 
     key: ClassVar[str] = "cert"
     display_name: ClassVar[str] = "certificate"
+    file_keys: ClassVar[tuple[str, ...]] = ("cert_file", "key_file")
+    takes_role: ClassVar[bool] = True
 
     role: str
     cert_file: str

@@ -15,6 +15,8 @@ class JwtLogin(AuthMethod):
 
     key: ClassVar[str] = "jwt"
     display_name: ClassVar[str] = "JWT"
+    file_keys: ClassVar[tuple[str, ...]] = ("jwt_file",)
+    takes_role: ClassVar[bool] = True
 
     role: str
     jwt_file: str

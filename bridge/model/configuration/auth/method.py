@@ -28,6 +28,8 @@ class AuthMethod(ABC):
     Attributes:
         key: The value of ``vault.auth.method``, which is also Vault's type of the auth method.
         display_name: The method's name in messages.
+        file_keys: The configuration's keys for ``files``, each ending in ``_file``.
+        takes_role: Whether the configuration has the key ``role``.
         logs_in: Whether the bridge obtains the token by a login, and so may replace and revoke it.
     """
 
@@ -35,6 +37,8 @@ class AuthMethod(ABC):
 
     key: ClassVar[str]
     display_name: ClassVar[str]
+    file_keys: ClassVar[tuple[str, ...]]
+    takes_role: ClassVar[bool] = False
     logs_in: ClassVar[bool] = True
 
     # --- the credential ---------------------------------------------------------------------------

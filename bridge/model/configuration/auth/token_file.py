@@ -15,6 +15,7 @@ class TokenFile(AuthMethod):
 
     key: ClassVar[str] = "token"
     display_name: ClassVar[str] = "token"
+    file_keys: ClassVar[tuple[str, ...]] = ("token_file",)
     logs_in: ClassVar[bool] = False
 
     token_file: str
