@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from bridge.check.causes import refused_content
 from bridge.decide.resolve import resolve
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
@@ -198,7 +199,8 @@ def _refusal_finding(
         lead_in = " Correct" if message.endswith("?") else "; correct"
         message += f"{lead_in} `{key}`, or write a version that has it"
     code = Exit.HELD if level == Level.ERROR else Exit.DONE
-    return Finding(level, f"{where}.{key}", message, code)
+    cause = refused_content(secret.name, error.reason)
+    return Finding(level, f"{where}.{key}", message, code, cause=cause)
 
 
 def _hold_finding(secrets: Places, reason: str, message: str) -> Finding:

@@ -30,6 +30,9 @@ from bridge.sources.units import Units
 AUDIT_BYTES = (4_000, 9_500)
 """Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
 
+POLLING = "poll.interval"
+"""The key at which the load on Vault is reported."""
+
 _DAY = 86400
 
 
@@ -42,7 +45,10 @@ def check_folders(units: Units, view: VaultView) -> Iterator[Finding]:
     """
     groups: defaultdict[tuple[str, Apart | None], list[Unit]] = defaultdict(list)
     for unit, reason in units.folders:
-        if unit.folder and (reason or not any(isinstance(view.paths[s], Unreadable) for s in unit)):
+        unreadable = [isinstance(view.paths[source], Unreadable) for source in unit]
+        if all(unreadable) and reason != Apart.NOT_GRANTED:
+            continue  # the error of its paths says why
+        if unit.folder and (reason or not any(unreadable)):
             groups[unit.folder.mount, reason].append(unit)
     for (mount, reason), group in groups.items():
         yield (
@@ -122,11 +128,11 @@ def check_period(
     subject = "the one path" if paths == 1 else f"each of {paths} paths"
     message = f"{subject} of Vault is asked for every {every}{together}"
     if interval is None or period <= interval:
-        yield Finding(Level.OK, "poll.interval", f"{message}; {daily}")
+        yield Finding(Level.OK, POLLING, f"{message}; {daily}, or less with a longer `{POLLING}`")
         return
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
     message += f", and not every {duration_text(interval)}: {allowed}; raise it, or the interval"
-    yield Finding(Level.WARNING, "poll.interval", f"{message}; {daily}")
+    yield Finding(Level.WARNING, POLLING, f"{message}; {daily}")
 
 
 def _listed_finding(mount: str, units: list[Unit]) -> Finding:

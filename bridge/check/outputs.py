@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from bridge.check.causes import NO_VAULT
 from bridge.errors import Exit, NotDelivered, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver
@@ -36,7 +37,7 @@ def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
     try:
         granted = vault.capabilities([rule.path for rule in rules])
     except VaultError as error:
-        yield Finding(Level.WARNING, "audit.transit", str(error), error.exit_code)
+        yield Finding(Level.WARNING, "audit.transit", str(error), error.exit_code, cause=NO_VAULT)
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:
@@ -137,7 +138,7 @@ def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
         granted = {p: set(c) for p, c in vault.capabilities([r.path for r in rules]).items()}
         mounted = mount_of(vault.session, folder)
     except VaultError as error:
-        yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}")
+        yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
     problems = [
         f"the bridge's token lacks capabilities on {rule.path}" + to_grant(rule)

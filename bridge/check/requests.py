@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bridge.check.causes import NO_VAULT
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reporting.findings import Finding, Level, to_grant
@@ -25,7 +26,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
     try:
         granted = vault.capabilities([rule.path for rule in rules])
     except VaultError as error:
-        yield Finding(Level.WARNING, _KEY, f"not checked: {error.message}")
+        yield Finding(Level.WARNING, _KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
     missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
     for rule in missing:

@@ -11,6 +11,7 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge.check.adoption import hold_message, with_file_warning
+from bridge.check.causes import refused_content
 from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
@@ -190,7 +191,8 @@ def _check_refusals(
             superseded = secret.source.current(document, now)[1] != refused
         if not superseded:
             message = f"{verdict.reason}: version {refused.version}: {verdict.message}"
-            yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD)
+            cause = refused_content(secret.name, verdict.reason)
+            yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD, cause=cause)
 
 
 def check_waves(desired: Desired, view: SwarmView) -> Iterator[Finding]:
@@ -242,7 +244,8 @@ def _check_services(
             raw = services.get(service.id) if service else None
             if service is None or raw is None:
                 message = missing_service(mapping.service, secret, view, desired.instance)
-                yield Finding(Level.ERROR, where, message, Exit.HELD)
+                cause = f"no service {mapping.service}"
+                yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
                 continue
             yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
             if service.id not in advised:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused
@@ -34,6 +36,7 @@ from bridge.servers.vault.http import FORCED_TOKEN
 from bridge.sources.checks import check_rules, span
 from bridge.sources.kind import keys_of
 from bridge.sources.kinds import kind_of
+from bridge.sources.kv.source import KvPath
 from bridge.sources.units import Units
 
 
@@ -52,21 +55,23 @@ def check_vault(
     address, ca_file = settings.vault.address, settings.vault.ca_file
     if ca_file and address.startswith("https://") and not Path(ca_file).exists():
         message = f"there is no file {ca_file}: correct the path, or put the CA's certificate there"
-        yield Finding(Level.ERROR, "vault.ca_file", message, Exit.UNREACHABLE)
+        yield Finding(Level.ERROR, "vault.ca_file", message, Exit.UNREACHABLE, cause=NO_VAULT)
         return None
     try:
         if state := _outage_message(vault):
-            yield Finding(Level.ERROR, "vault", f"{address} {state}", Exit.UNREACHABLE)
+            yield Finding(
+                Level.ERROR, "vault", f"{address} {state}", Exit.UNREACHABLE, cause=NO_VAULT
+            )
             return None
         vault.login()
         yield from _check_proxy(vault, desired)
     except VaultError as error:
-        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT)
         return None
     units = Units(desired.sources)
     view = look_at_vault(vault, units, now)
     if error_of_all := _error_of_all_paths(vault, view):
-        yield error_of_all
+        yield replace(error_of_all, cause=NO_VAULT)
         return None
     yield Finding(Level.OK, "vault", f"{address} answers and accepts the bridge's login")
     yield from _check_own_token(vault, settings.vault)
@@ -157,7 +162,11 @@ def _unreadable_finding(
     message = f"{unreadable.reason}: {unreadable.message}"
     if unreadable.reason == Reason.PERMISSION_DENIED:
         message += to_grant(*rules_for(source)[: None if where else 1])
-    return Finding(Level.ERROR, where or _auxiliary_keys(source, desired), message, Exit.HELD)
+    cause = None
+    if unreadable.reason == Reason.MOUNT_MISSING and isinstance(source, KvPath):
+        cause = f"no KV engine at {source.mount} in {source.namespace!r}"
+    where = where or _auxiliary_keys(source, desired)
+    return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
 
 
 def _auxiliary_keys(source: Source, desired: Desired) -> str:

@@ -37,6 +37,9 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
     Each finding names what is wrong, where (the line of the configuration, or the service), and
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
     reads no value, and looks for a field by its name, if Vault grants that.
+
+    Findings with one cause are printed as one, and many passed checks are only counted. `--verbose`
+    and `--json` list every finding.
     """
     configuration = options.load(log_ignored=False)
     if docker_host is not None:
@@ -57,8 +60,15 @@ def exit_with(options: Options, findings: list[Finding]) -> NoReturn:
     if options.as_json:
         print_json({"findings": [finding.json() for finding in findings]})
     else:
-        print_findings(findings, console())
+        print_findings(to_print(options, findings), console())
     sys.exit(max(finding.code for finding in findings))
+
+
+def to_print(options: Options, findings: list[Finding]) -> list[Finding]:
+    """Return the findings for a reader: summed up, unless `--verbose` asks for each."""
+    from bridge.check.summary import summed_up
+
+    return findings if options.verbose else summed_up(findings)
 
 
 def findings_of(

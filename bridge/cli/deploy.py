@@ -50,9 +50,10 @@ _EXPECTED = "expected.json"
 def deploy(options: Options, /, **given: Any) -> None:
     """Apply an edited configuration, or a new image, to the bridge's own stack.
 
-    It checks the files with the bridge's login, names missing Vault rights, and shows the plan. On
-    an error the running bridge stays untouched. Otherwise it deploys the stack, and waits until a
-    new bridge leads. It exits with 5 if the new tasks fail, and with 3 after the timeout.
+    It checks the files with the bridge's login, names missing Vault rights, and shows the plan and
+    the load on Vault. On an error the running bridge stays untouched. Otherwise it deploys the
+    stack, and waits until a new bridge leads. It exits with 5 if the new tasks fail, and with 3
+    after the timeout.
 
     It needs the launcher that `init --guard` or `init --write-stack` writes.
     """
@@ -161,7 +162,8 @@ def _unified_diff(name: str, old: str, new: str) -> Iterator[str]:
 def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     """Print the plan and the findings of `check`; return ``Exit.DONE`` if the deploy may go on."""
     from bridge.check import Level
-    from bridge.cli.check import findings_of
+    from bridge.check.folder_lists import POLLING
+    from bridge.cli.check import findings_of, to_print
     from bridge.decide.forecast import foresee
     from bridge.report.findings import print_findings
     from bridge.report.status.plan import print_plan
@@ -177,7 +179,8 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
         max_in_flight = desired.rollout.most_in_flight(forecast.counts["roll"])
         out.print()
         print_plan(planned, forecast, out, max_in_flight=max_in_flight, verbose=options.verbose)
-    print_findings((f for f in findings if f.level in (Level.WARNING, Level.ERROR)), out)
+    shown = [f for f in findings if f.level in (Level.WARNING, Level.ERROR) or f.where == POLLING]
+    print_findings(to_print(options, shown), out)
     return Exit.DONE if force else code
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 
 import pytest
 
@@ -79,6 +80,40 @@ def test_missing_capabilities_come_with_their_policy_line(lab: Lab) -> None:
     assert f'path "{lab.mount}/data/db" {{ capabilities = ["read"] }}' in db
     assert f'path "{lab.mount}/metadata/key" {{ capabilities = ["read"] }}' in key
     assert f'path "{lab.mount}/data/key" {{ capabilities = ["read"] }}' in key
+
+
+def _printed(lab: Lab, *options: str, code: int) -> Counter[str]:
+    """Count the printed findings by level."""
+    output = lab.cli("check", *options, code=code)
+    print(output)
+    return Counter(re.findall(r"^(ok|note|warning|error) ", output, re.MULTILINE))
+
+
+def test_one_cause_is_printed_once_and_json_has_every_finding(lab: Lab) -> None:
+    names = [f"s{number}" for number in range(20)]
+    lab.service("api", replicas=0)
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    lab.settings(vault={"address": lab.vault_address, "auth": auth, "status": {"mount": lab.mount}})
+    for name in names:
+        lab.secret(name, {"api": {}})
+        lab.rotate(name)
+    assert _printed(lab, code=0)["ok"] < 10
+    assert _printed(lab, "--verbose", code=0)["ok"] > 40
+
+    lab.token_file.write_text(lab.vault.make_token("default"))
+    assert _printed(lab, code=3)["error"] == 1
+    findings = _findings(lab, code=3)
+    assert all("PermissionDenied" in findings[f"secrets.{name}"][0] for name in names)
+
+    lab.token_file.write_text("not-a-token")
+    assert "vault.status" in _findings(lab, code=4)
+    assert "vault.status" not in lab.cli("check", code=4)
+    lab.token_file.write_text(lab.vault.token)
+
+    for name in names:
+        lab.without(name)
+        lab.secret(name, {"absent": {}}, kv={"mount": lab.name("absent")})
+    assert _printed(lab, code=3)["error"] == 2  # the mount, and the service
 
 
 def test_rotate_on_path_needs_no_right_to_its_values(lab: Lab) -> None:
@@ -216,6 +251,7 @@ def test_correcting_the_field_clears_a_refusal_that_is_stored(lab: Lab) -> None:
     lab.cli("sync", code=3)
     (stored,) = [line for line in _findings(lab, code=3)["secrets.db"] if "FieldMissing" in line]
     assert "version 1" in stored
+    assert lab.cli("check", code=3).count("FieldMissing") == 1
     lab.without("db")
     lab.rotate("moved", passwort="x")
     lab.secret("db", {"api": {}}, kv={"path": "moved", "field": "passwort"})

@@ -29,6 +29,7 @@ class Finding:
         place: The configuration file and its line, counted from 1; None if the finding is not about
             the configuration.
         missing: The rules that Vault's policy lacks; by default those that the message lists.
+        cause: A key that findings share if one fault causes them, although their messages differ.
     """
 
     level: Level
@@ -37,6 +38,7 @@ class Finding:
     code: Exit = Exit.DONE
     place: tuple[str, int] | None = None
     missing: tuple[Rule, ...] = field(default=(), kw_only=True, compare=False)
+    cause: str | None = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:
         if isinstance(self.message, _WithRules):

@@ -1,0 +1,85 @@
+"""Shortens the findings for a reader: one finding for each cause, and a count of what is fine."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import replace
+
+from bridge.model.reporting.findings import Finding, Level, lacks_rights, to_grant
+from bridge.report.terminal.rows import counted, few
+
+_MOST_PASSED = 6
+"""Passed checks of secrets and services that are listed; more are only counted."""
+
+_MOST_RULES = 10
+"""Missing rules that are listed. The script that updates the policy has all of them."""
+
+_INSTALLATION = ("configuration", "vault", "docker", "poll", "http", "audit", "notify", "trees")
+"""Sections whose checks do not multiply with the secrets and services."""
+
+
+def summed_up(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings with those of one cause merged, and the passed ones counted."""
+    all_findings = list(findings)
+    passed = [finding for finding in all_findings if finding.level == Level.OK]
+    problems = [finding for finding in all_findings if finding.level != Level.OK]
+    problems = _with_one_for_the_policy(problems)
+    problems = _merged_by(problems, lambda finding: finding.cause or finding)
+    problems = _merged_by(problems, lambda finding: (finding.level, finding.message))
+    return [*_counted_if_many(passed), *problems]
+
+
+def _counted_if_many(passed: list[Finding]) -> list[Finding]:
+    general = [finding for finding in passed if _is_about_the_installation(finding)]
+    count = len(passed) - len(general)
+    if count <= _MOST_PASSED:
+        return passed
+    message = f"{count} checks of paths, roles and services have passed; `--verbose` lists them"
+    return [*general, Finding(Level.OK, "secrets", message)]
+
+
+def _is_about_the_installation(finding: Finding) -> bool:
+    section = finding.where.partition(".")[0].partition("[")[0]
+    return section in _INSTALLATION
+
+
+def _with_one_for_the_policy(problems: list[Finding]) -> list[Finding]:
+    """Merge all findings about missing rights, since one update of the policy grants them all."""
+    lacking = [finding for finding in problems if finding.missing]
+    if len(lacking) <= 1 or not any(map(lacks_rights, lacking)):
+        return problems
+    lacking.sort(key=_severity, reverse=True)
+    rules = tuple({rule.hcl: rule for finding in lacking for rule in finding.missing}.values())
+    keys = dict.fromkeys(key for finding in lacking for key in finding.where.split(", "))
+    message = f"the bridge's token is denied what it needs for {few(keys)}"
+    message += to_grant(*rules[:_MOST_RULES])
+    if hidden := rules[_MOST_RULES:]:
+        message += f"\n  # and {counted(len(hidden), 'more rule')}"
+    worst = lacking[0]
+    policy = Finding(worst.level, "vault", str(message), worst.code, missing=rules)
+    return [*(finding for finding in problems if not finding.missing), policy]
+
+
+def _merged_by(problems: list[Finding], key: Callable[[Finding], Hashable]) -> list[Finding]:
+    groups: defaultdict[Hashable, list[Finding]] = defaultdict(list)
+    for finding in problems:
+        groups[key(finding)].append(finding)
+    return [_merged(group) for group in groups.values()]
+
+
+def _merged(group: list[Finding]) -> Finding:
+    """Return the first of the worst findings, with the places of those that are as bad."""
+    worst = max(group, key=_severity)
+    if len(group) == 1:
+        return worst
+    places = dict.fromkeys(finding.where for finding in group if finding.level == worst.level)
+    if worst.place is None:
+        return replace(worst, where=", ".join(places))  # services, each of which needs an edit
+    # `secrets.db` adds nothing to `secrets.db.kv.field`.
+    keys = [key for key in places if not worst.where.startswith(f"{key}.")]
+    return replace(worst, where=few(keys))
+
+
+def _severity(finding: Finding) -> int:
+    return list(Level).index(finding.level)
