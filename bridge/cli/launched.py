@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,6 +28,12 @@ _DEPLOYED = _REQUESTS | {"status", "evidence"}
 
 _WITHOUT_LOGIN = _REQUESTS | {"policy"}
 
+_WITHOUT_NOTE = frozenset(("init", "deploy", "completion", "schema"))
+"""Commands that an edit which is not deployed does not concern. All others mention it."""
+
+_ENGINE_TIMEOUT = 3
+"""Seconds that a command which needs no swarm, such as `wait`, waits for the engine."""
+
 
 def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
     """Return the configuration file that a command runs with.
@@ -35,6 +42,7 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
         arguments: The command's own options.
     """
     if command not in _EDITED | _DEPLOYED or arguments.get("engine") or arguments.get("own"):
+        _note_edit_if_the_swarm_answers(command)
         return config
     if not is_launched():
         if command in _EDITED and os.path.ismount(config) and _is_in_a_task():
@@ -53,7 +61,28 @@ def prepared(config: str, command: str, arguments: dict[str, object]) -> str:
             return deployed
         if login or command in _EDITED:
             _prepare_edited(engine, launcher, config, login=login)
+        else:
+            _note_edit(engine, launcher, Path(config))
     return config
+
+
+def _note_edit_if_the_swarm_answers(command: str) -> None:
+    if not is_launched() or command in _WITHOUT_NOTE:
+        return
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.launcher import Launcher
+
+    launcher = Launcher.of(os.environ)
+    with suppress(SwarmError), open_engine(timeout=_ENGINE_TIMEOUT) as engine:
+        _note_edit(engine, launcher, launcher.config)
+
+
+def _note_edit(engine: Engine, launcher: Launcher, config: Path) -> None:
+    """Say if the running stack lacks an edit, which often explains a command's answer."""
+    from bridge.sidecar.edits import undeployed_edit
+
+    if edit := undeployed_edit(engine, launcher, config):
+        say(f"Note: {edit}.", err=True)
 
 
 def _is_in_a_task() -> bool:
@@ -72,6 +101,7 @@ def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str
     content, container = engine.config(service, CONFIG), container_spec(service)
     if content is None:
         return ""
+    _note_edit(engine, launcher, launcher.config)
     adopt_environment(dict(variable.partition("=")[::2] for variable in container.get("Env") or ()))
     if login:
         names = mounted_secrets(container)
@@ -90,12 +120,8 @@ def _prepare_edited(engine: Engine, launcher: Launcher, config: str, *, login: b
     deployment = Deployment(engine, launcher, config)
     if staleness := deployment.staleness():
         say(f"Note: {staleness}.", err=True)
-    elif deployment.deployed_content not in (None, deployment.content):
-        say(
-            f"Note: the running bridge has another configuration than {config};"
-            " `vault-bridge deploy` applies it.",
-            err=True,
-        )
+    else:
+        _note_edit(engine, launcher, Path(config))
     if login:
         install_secrets(deployment.read_secrets())
 

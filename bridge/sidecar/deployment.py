@@ -18,13 +18,12 @@ from bridge.model.stored.docker_secret import SECRET, is_part
 from bridge.model.swarm.service import GUARD
 from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.report.policy.engine import haproxy
-from bridge.runtime.processes import this_host
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED
 from bridge.sidecar import guarding, publishing
 from bridge.sidecar.engine import Engine, Json, container_spec, mounted_secrets, secret_path
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import Origin
+from bridge.sidecar.origin import Origin, digest_of, stale_copy_warning
 from bridge.sidecar.stack_file import StackSecret, read_stack
 
 CONFIG = "/etc/vault-bridge/bridge.yaml"
@@ -142,19 +141,15 @@ class Deployment:
         files = [self.launcher.stack_file, *(secret.file for secret in self._tokens())]
         contents = [self.content, *(text.encode() for _, _, text in self.rules.values())]
         contents += [_read_file(file) for file in files if file and os.access(file, os.R_OK)]
-        digest = hashlib.sha256(b"\0".join(contents)).hexdigest()[:16]
-        return Origin(digest, f"{this_host()}:{self.launcher.stack_file.parent}")
+        stack_file = digest_of(_read_file(self.launcher.stack_file))
+        return Origin(digest_of(*contents), self.launcher.place, stack_file)
 
     def staleness(self) -> str | None:
         """Return a warning if another folder changed the stack since this one was copied."""
-        deployed, record = Origin.of(self.service), self.launcher.record
-        base = _read_file(record).decode(errors="replace").strip() if record.exists() else ""
-        if deployed is None or not self.origin.would_undo(deployed, base):
+        deployed = Origin.of(self.service)
+        if deployed is None or not self.origin.would_undo(deployed, self.launcher.read_record()):
             return None
-        return (
-            f"this folder is a stale copy: the stack was changed from {deployed.folder} since,"
-            " and a deploy from here would undo that. Copy that folder here, and repeat your edit"
-        )
+        return stale_copy_warning(deployed)
 
     def _tokens(self) -> list[StackSecret]:
         return [secret for secret in self.stack.secrets.values() if secret.key == publishing.TOKEN]

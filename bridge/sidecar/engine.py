@@ -36,10 +36,10 @@ _START_TIMEOUT = 60.0
 
 
 @contextmanager
-def open_engine(host: str = SOCKET) -> Iterator[Engine]:
+def open_engine(host: str = SOCKET, *, timeout: int = 60) -> Iterator[Engine]:
     """Connect to the local engine. The SDK's errors in the block become ``SwarmUnreachable``."""
     try:
-        with closing(docker.APIClient(base_url=host, version="auto")) as api:
+        with closing(docker.APIClient(base_url=host, version="auto", timeout=timeout)) as api:
             yield Engine(api)
     except (docker.errors.DockerException, requests.RequestException) as error:
         why = mask_engine_text(str(getattr(error, "explanation", None) or error))

@@ -10,6 +10,8 @@ from pathlib import Path
 
 from bridge import encode
 from bridge.config.vault_variables import FILE_VARIABLES
+from bridge.runtime.processes import this_host
+from bridge.runtime.text_files import read_bytes
 
 MODE = 0o755
 
@@ -44,6 +46,18 @@ class Launcher:
     def record(self) -> Path:
         """The file with the digest of the files that this folder deployed last."""
         return self.stack_file.with_suffix(".deployed")
+
+    def read_record(self) -> str:
+        """Return the digest in that file; empty if it cannot be read."""
+        try:
+            return read_bytes(self.record).decode(errors="replace").strip()
+        except OSError:
+            return ""
+
+    @property
+    def place(self) -> str:
+        """The machine and the folder, as in ``manager-1:/etc/vault-bridge``."""
+        return f"{this_host()}:{self.stack_file.parent}"
 
     @property
     def service(self) -> str:

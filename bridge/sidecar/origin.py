@@ -6,12 +6,14 @@ the files that it deployed last, and a copy of the folder inherits that record.
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass
 
 from bridge.sidecar.engine import Json
 
 _FILES = "vault-bridge-deployed-files"
 _FOLDER = "vault-bridge-deployed-from"
+_STACK_FILE = "vault-bridge-deployed-stack-file"
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,10 +23,12 @@ class Origin:
     Attributes:
         files: Digest of the files.
         folder: As in ``manager-1:/etc/vault-bridge``.
+        stack_file: Digest of the stack file alone; None if an earlier release deployed it.
     """
 
     files: str
     folder: str
+    stack_file: str | None = None
 
     @classmethod
     def of(cls, service: Json | None) -> Origin | None:
@@ -32,11 +36,14 @@ class Origin:
         labels = (service["Spec"].get("Labels") or {}) if service else {}
         if _FILES not in labels:
             return None
-        return cls(labels[_FILES], labels.get(_FOLDER, "another folder"))
+        return cls(labels[_FILES], labels.get(_FOLDER, "another folder"), labels.get(_STACK_FILE))
 
     def labels(self) -> dict[str, str]:
         """Return labels for the service. Unlike a container's, they replace no task."""
-        return {_FILES: self.files, _FOLDER: self.folder}
+        labels = {_FILES: self.files, _FOLDER: self.folder}
+        if self.stack_file:
+            labels[_STACK_FILE] = self.stack_file
+        return labels
 
     def would_undo(self, deployed: Origin, base: str) -> bool:
         """Return whether these files may lack an edit that is deployed.
@@ -47,3 +54,16 @@ class Origin:
         if deployed.folder == self.folder:
             return False  # its record is missing after a timeout, or in a fresh checkout
         return deployed.files not in (self.files, base)
+
+
+def digest_of(*contents: bytes) -> str:
+    """Return the digest of files, as an origin records it."""
+    return hashlib.sha256(b"\0".join(contents)).hexdigest()[:16]
+
+
+def stale_copy_warning(deployed: Origin) -> str:
+    """Return the warning for a folder whose deploy would undo the change from another."""
+    return (
+        f"this folder is a stale copy: the stack was changed from {deployed.folder} since,"
+        " and a deploy from here would undo that. Copy that folder here, and repeat your edit"
+    )

@@ -1,0 +1,54 @@
+"""Notices that the operator's files were edited and not deployed.
+
+Every command of the launcher asks, so this validates nothing: an unfinished edit must not stop it.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from bridge.errors import ConfigError
+from bridge.runtime.text_files import read_bytes
+from bridge.sidecar.deployment import CONFIG, config_content
+from bridge.sidecar.engine import Engine
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.origin import Origin, digest_of, stale_copy_warning
+
+
+def undeployed_edit(engine: Engine, launcher: Launcher, config: Path) -> str | None:
+    """Return what differs between the files and the running stack, with the next step."""
+    if not os.access(config, os.R_OK):
+        return None  # a remote manager has no copy of the folder
+    service = engine.services(launcher.stack).get(launcher.service)
+    if service is None:
+        return f"the stack {launcher.stack} is not deployed; `vault-bridge deploy` starts it"
+    deployed = Origin.of(service)
+    if _is_config_edited(config, engine.config(service, CONFIG)):
+        difference = f"the running bridge has another configuration than {config}"
+    elif deployed and _is_stack_file_edited(launcher.stack_file, deployed):
+        difference = f"the running bridge has another stack file than {launcher.stack_file}"
+    else:
+        return None
+    edited = Origin("other than the deployed files", launcher.place)
+    if deployed and edited.would_undo(deployed, launcher.read_record()):
+        return stale_copy_warning(deployed)
+    return f"{difference}; `vault-bridge deploy` applies it"
+
+
+def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:
+    if deployed_content is None:
+        return False
+    try:
+        return config_content(str(config)) != deployed_content
+    except ConfigError:
+        return True  # the deployed one is valid
+
+
+def _is_stack_file_edited(stack_file: Path, deployed: Origin) -> bool:
+    if deployed.stack_file is None:
+        return False  # an earlier release deployed it
+    try:
+        return digest_of(read_bytes(stack_file)) != deployed.stack_file
+    except OSError:
+        return False

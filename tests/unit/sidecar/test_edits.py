@@ -1,0 +1,61 @@
+"""The note about files that were edited and not deployed."""
+
+from __future__ import annotations
+
+from unittest.mock import Mock
+
+import pytest
+
+from bridge.sidecar.deployment import config_content
+from bridge.sidecar.edits import undeployed_edit
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.origin import Origin, digest_of
+
+
+@pytest.fixture
+def launcher(tmp_path):
+    launcher = Launcher(tmp_path / "bridge.yaml", tmp_path / "bridge.yml", "bridge", "image")
+    launcher.config.write_text("include: [more.yaml]\n")
+    launcher.stack_file.write_text("services: {}\n")
+    (tmp_path / "more.yaml").write_text("secrets: {}\n")
+    return launcher
+
+
+def deployed(launcher, place=None):
+    """Return an engine whose stack has the files as they are now."""
+    stack_file = digest_of(launcher.stack_file.read_bytes())
+    labels = Origin("files", place or launcher.place, stack_file).labels()
+    services = {launcher.service: {"Spec": {"Labels": labels}}}
+    content = config_content(str(launcher.config))
+    return Mock(services=lambda _: services, config=lambda *_: content)
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "named"),
+    [
+        ("bridge.yaml", "secrets: {db: {}}", "bridge.yaml"),
+        ("bridge.yaml", "secrets: [", "bridge.yaml"),
+        ("more.yaml", "secrets: {db: {}}", "bridge.yaml"),
+        ("bridge.yml", "services: [", "bridge.yml"),
+    ],
+)
+def test_an_edit_of_any_file_is_noted(launcher, tmp_path, file, text, named):
+    engine = deployed(launcher)
+    assert undeployed_edit(engine, launcher, launcher.config) is None
+    (tmp_path / file).write_text(text)
+    assert f"{named}; `vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
+
+
+def test_a_stale_copy_is_not_advised_to_deploy(launcher):
+    engine = deployed(launcher, "other:/etc/vault-bridge")
+    launcher.config.write_text("secrets: {}")
+    assert "stale copy" in undeployed_edit(engine, launcher, launcher.config)
+    launcher.record.write_text("files\n")
+    assert "stale copy" not in undeployed_edit(engine, launcher, launcher.config)
+
+
+def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
+    engine = Mock(services=lambda _: {})
+    assert "`vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
+    launcher.config.unlink()
+    assert undeployed_edit(engine, launcher, launcher.config) is None
