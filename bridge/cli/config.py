@@ -78,8 +78,10 @@ def convert(
     """Write entries for the external secrets of a stack.
 
     Name its files in the order of their -c, and export its variables, as for `docker stack deploy`.
+    For a file with `include` or `extends`, name the output of `docker compose config` instead.
+
     A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Secrets that
-    are left out, or renamed in another way, are listed on stderr.
+    are left out, renamed in another way, or used by a database's own service are listed on stderr.
 
     Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
@@ -122,6 +124,7 @@ def _next_steps(result: Converted, stack: Stack) -> Iterator[str]:
     if result.not_external:
         # Each deploy would write a non-external secret again, so it cannot be an alias.
         yield "Each deploy of a `file:` undoes an adoption."
+        yield "The names below are Docker's. SwarmCD gives others: see `docker secret ls`."
         yield "To rotate a secret that is not external, declare it like this and convert again:"
         for key in result.not_external:
             yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
@@ -161,7 +164,7 @@ def read_stack(files: Sequence[str], name: str) -> Stack:
         stack.add(source.data, source.problem, os.environ)
     if files and not stack.services:
         message = "it has no `services`: name all files of the stack"
-        raise ConfigError((Problem(files[0], 0, "", message),))
+        raise ConfigError(tuple(stack.unfollowed) or (Problem(files[0], 0, "", message),))
     stack.name = name or stack.name
     return stack
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from dataclasses import field as made_by
 from typing import Any
@@ -82,7 +82,22 @@ def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = Tr
             if entry.key in used:
                 services = result.secrets[names[used[entry.key].name]].setdefault("services", {})
                 _add_service(services, stack, service, _file_fields(entry, result.notes))
+    result.notes += _database_warnings(stack, used)
     return result
+
+
+def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
+    """Warn of each database server that would be restarted with a password which it ignores."""
+    for service, locate in stack.databases.items():
+        references = stack.services[service]
+        if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
+            yield locate(
+                f"it seems to be a database server, and takes {', '.join(keys)}. A database reads"
+                " its password file only when it creates its data, so a rotation would restart it"
+                " and leave the password unchanged. If that is such a file, give this service a"
+                " secret of its own, and keep that out of the entries:"
+                " docs/how-to/rotate-database-credentials.md#the-databases-own-service"
+            )
 
 
 def _entry_names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, str]:

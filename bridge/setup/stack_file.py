@@ -10,6 +10,7 @@ from typing import Any
 
 from bridge.errors import ConfigError, Problem
 from bridge.runtime.text_files import MIB
+from bridge.setup.databases import seems_a_database
 
 Key = tuple[str | int, ...]
 Locate = Callable[[str], Problem]
@@ -18,6 +19,10 @@ Locate = Callable[[str], Problem]
 _UNSET = re.compile(r"\$\{(\w+)\}")
 _UNSET_VERSION = re.compile(r"[_.-](?:v\$\{\w+\}|\$\{(?:\w*_)?(?i:v|ver|rev|\w*version)\})\Z")
 _FILE_FIELDS = ("target", "uid", "gid", "mode")
+_UNFOLLOWED = (
+    "left out, since `docker stack deploy` does not support it. Name the output of"
+    " `docker compose config` instead, as from `docker compose -p STACK config > merged.yml`"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +74,8 @@ class Stack:
     Attributes:
         name, version: The top-level keys; empty where absent.
         notes: Warnings about entries that Docker reads differently than they appear.
+        unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
+        databases: The services that seem to be database servers.
     """
 
     name: str = ""
@@ -76,6 +83,8 @@ class Stack:
     secrets: dict[str, StackSecret] = field(default_factory=dict)
     services: dict[str, list[StackReference]] = field(default_factory=dict)
     notes: list[Problem] = field(default_factory=list)
+    unfollowed: list[Problem] = field(default_factory=list, kw_only=True)
+    databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
 
     def add(
         self,
@@ -88,13 +97,24 @@ class Stack:
         file.mapping(data, ())
         self.name = file.text(data.get("name"), ("name",)) or self.name
         self.version = self.version or file.text(data.get("version"), ("version",))
-        file.unread(data, ("include",))
+        if "include" in data:
+            self._leave_out(problem(("include",), _UNFOLLOWED))
         for key, definition in file.mapping(data.get("secrets"), ("secrets",)).items():
             self.secrets[key] = file.secret(key, definition)
         for service, definition in file.mapping(data.get("services"), ("services",)).items():
-            references = file.references(definition, ("services", service))
+            at = ("services", service)
+            settings = file.mapping(definition, at)
+            if "extends" in settings:
+                self._leave_out(problem((*at, "extends"), _UNFOLLOWED))
+            if seems_a_database(settings):
+                self.databases[service] = partial(problem, at)
+            references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = self._merged(earlier, references) if earlier else references
+
+    def _leave_out(self, note: Problem) -> None:
+        self.notes.append(note)
+        self.unfollowed.append(note)
 
     def _merged(
         self, earlier: list[StackReference], later: list[StackReference]
@@ -122,7 +142,8 @@ class Stack:
             if reference.key not in self.secrets
         )
         if missing:
-            raise ConfigError(missing)
+            # The files that were not followed may declare them.
+            raise ConfigError(tuple(self.unfollowed) or missing)
         return {reference.key: self.secrets[reference.key] for reference in references}
 
 
@@ -155,14 +176,6 @@ class _File:
     def _resolved_text(self, value: object, at: Key) -> str:
         return resolved(self.text(value, at), partial(self.problem, at))
 
-    def unread(self, data: Mapping[str, Any], at: Key) -> None:
-        if at[-1] in data:
-            message = (
-                "left out, since `docker stack deploy` does not support it; pass the output of"
-                " `docker compose config`"
-            )
-            self.notes.append(self.problem(at, message))
-
     def secret(self, key: str, value: object) -> StackSecret:
         at = ("secrets", key)
         definition = self.mapping(value, at)
@@ -173,9 +186,7 @@ class _File:
         name = self.text(name, (*at, "name")) or (key if external else "")
         return StackSecret(name, external, partial(self.problem, at))
 
-    def references(self, value: object, at: Key) -> list[StackReference]:
-        service = self.mapping(value, at)
-        self.unread(service, (*at, "extends"))
+    def references(self, service: Mapping[str, Any], at: Key) -> list[StackReference]:
         listed = service.get("secrets") or []
         if not isinstance(listed, list):
             raise self._error((*at, "secrets"), "a list is needed")

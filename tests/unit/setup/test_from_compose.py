@@ -120,6 +120,22 @@ def test_numeric_fields_and_two_targets_are_converted(convert):
     assert "`gid: www` is left out" in stderr
 
 
+@pytest.mark.parametrize(
+    ("settings", "is_database"),
+    [
+        ("image: 'postgres:16'", True),
+        ("image: '${DB_IMAGE:-docker.io/library/mariadb}'", True),
+        ("image: shop/db, volumes: ['data:/var/lib/postgresql/data']", True),
+        ("image: shop/db, volumes: [{source: data, target: /var/lib/mysql}]", True),
+        ("image: prometheuscommunity/postgres-exporter", False),
+        ("image: shop/api, volumes: ['files:/data/dbf']", False),
+    ],
+)
+def test_a_databases_own_service_is_warned_of(convert, settings, is_database):
+    _, stderr = convert(using("pw"), f"services: {{api: {{{settings}}}}}")
+    assert ("1.yml:1: services.api: " in stderr) == is_database
+
+
 def test_second_file_is_merged_and_dropped_entries_are_noted(convert):
     second = "services: {api: {extends: base}}\nsecrets: {late: {external: true}}"
     entries, stderr = convert(using("pw, {source: pw, target: b}, late"), second)
@@ -142,6 +158,12 @@ def test_second_file_is_merged_and_dropped_entries_are_noted(convert):
         ("services: {api: {secrets\u200b: [pw]}}", "ZERO WIDTH SPACE"),
         ("services: {api: {secrets: pw}}", "a list is needed"),
         ("", "no `services`"),
+        ("include: [base.yml]", "include: .*`docker compose config"),
+        (f"include: [base.yml]\n{using('other')}", "include: .*`docker compose config"),
+        (
+            "services: {api: {extends: {file: base.yml, service: app}, secrets: [pw]}}",
+            "api.extends: .*`docker compose config",
+        ),
     ],
 )
 def test_invalid_stack_file_is_refused(convert, text, said):
