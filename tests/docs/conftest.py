@@ -7,12 +7,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from psycopg.sql import SQL, Identifier
 from rich.console import Console
 
 from demo.scene import Scene
 from tests.docs.pages import instead
 from tests.support.forks import ForkCommand
 from tests.support.lab import FORKS, ROOT
+from tests.support.postgres import Postgres
 from tests.support.requirements import missing
 from tests.support.swarm import Engine, PrivateSwarm
 from tests.support.vault import VaultServer
@@ -57,3 +59,18 @@ def quick(tmp_path: Path, swarm: Engine, vault: VaultServer) -> Iterator[Scene]:
         yield from _running(scene)
     finally:
         command.close()
+
+
+@pytest.fixture
+def clean(postgres: Postgres) -> Iterator[Postgres]:
+    """Yield the server, and afterwards drop the pages' databases and users."""
+    yield postgres
+    for name in ("billing", "ledger", "shop"):
+        drop = SQL("drop database if exists {} with (force)")
+        postgres.execute(drop.format(Identifier(name)))
+    theirs = "^(billing_|ledger_|shop_|vault_|v-)"
+    roles = postgres.rows(
+        f"select rolname from pg_roles where rolname ~ '{theirs}' order by 1 desc"
+    )
+    for (role,) in roles:
+        postgres.execute(SQL("drop role if exists {}").format(Identifier(role)))

@@ -19,6 +19,14 @@ _BLOCK = re.compile(
     re.MULTILINE | re.DOTALL,
 )
 
+_FOR_A_TEST = {
+    "stack deploy": "stack deploy --resolve-image never",
+    "image: busybox": "image: busybox:local",
+    "{replicas": "{endpoint_mode: dnsrr, replicas",
+    "{order: start-first": "{parallelism: 2, monitor: 1s, order: start-first",
+    "grace: 30s": "grace: 1s",
+}
+
 _HEADING = re.compile(r"^## ", re.MULTILINE)
 
 
@@ -31,6 +39,16 @@ def sections(page: str) -> dict[str, str]:
 def blocks(text: str) -> list[str]:
     """Return the commands of a text, block by block."""
     return [textwrap.dedent(block["text"]) for block in _BLOCK.finditer(text)]
+
+
+def yaml_blocks(text: str) -> list[str]:
+    """Return the YAML examples of a text."""
+    return re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
+
+
+def steps(page: str) -> list[str]:
+    """Return the titles of a page's numbered sections."""
+    return [title for title in sections(page) if title[:1].isdecimal()]
 
 
 def script_of(page: Path | str, *titles: str) -> str:
@@ -56,6 +74,13 @@ def instead(script: str, replacements: Mapping[str, str]) -> str:
     """Apply replacements to a script, each of which must match."""
     for old, new in replacements.items():
         assert old in script, old
+        script = script.replace(old, new)
+    return script
+
+
+def for_a_test(script: str) -> str:
+    """Return a page's commands with short waits, and with an image that needs no registry."""
+    for old, new in _FOR_A_TEST.items():
         script = script.replace(old, new)
     return script
 

@@ -14,8 +14,7 @@ import pytest
 import yaml
 from psycopg.sql import SQL, Identifier, Literal
 
-from tests.docs.pages import script_of
-from tests.docs.test_stack_pages import ADD, Site
+from tests.docs.test_stack_pages import APPLY, Site
 from tests.support.logins import HEALTH, LoginLoad
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
@@ -57,7 +56,7 @@ class Shop(Site):
         self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
         self.manager.edit("bridge.yaml", "  db_password:\n", f"{entries}  db_password:\n")
         # `check` refuses a TTL that is short enough for a test.
-        self.sh(script_of(ADD).replace("vault-bridge deploy", "vault-bridge deploy --yes --force"))
+        self.sh(APPLY.replace("vault-bridge deploy", "vault-bridge deploy --yes --force"))
         eventually(lambda: self.swarm.secret_names() >= ALIASES, SLOW)
         self.loads = {name: self._load(name, aliases[0]) for name, aliases in SERVICES.items()}
         stack = {

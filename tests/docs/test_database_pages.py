@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import json
 import subprocess
-from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
-from typing import Any
 
 import psycopg
 import pytest
-from psycopg.sql import SQL, Identifier
 
 from demo.scene import Scene
-from tests.docs.pages import bash, instead, script_of, sections
+from tests.docs.pages import bash, blocks, for_a_test, instead, script_of, sections, steps
 from tests.support.lab import ROOT
 from tests.support.postgres import Postgres
 from tests.support.processes import eventually
@@ -24,41 +22,58 @@ _DYNAMIC = "docs/how-to/rotate-database-credentials.md"
 _STATIC = "docs/how-to/rotate-static-roles.md"
 _PIPELINE = "docs/how-to/hold-leases-of-a-pipeline.md"
 
-_QUICK = {"rollout: {bake: 30s}": "rollout: {bake: 1s}\npoll: {interval: 1s}"}
+_CONFIG = """\
+vault:
+  address: {address}
+  auth: {{method: approle, role_id_file: role_id, secret_id_file: secret_id}}
+  # custody: {{}}
+  status: {{}}
+poll: {{interval: 1s}}
+rollout: {{bake: 1s}}
+secrets:
+  db_password: {{kv: {{mount: secret, path: shop/db, field: password}}, alias: true}}
+"""
 
 Credential = tuple[str, str]
 
 
-def both_at_once(spec: dict[str, Any]) -> None:
-    """Make a service update both tasks in one step."""
-    spec["UpdateConfig"]["Parallelism"] = 2
-
-
 class Reader:
-    """A user who follows a page.
+    """A user who follows a page, with the README's files and a bridge that runs in a shell.
 
     Args:
-        service: The page's service, which reads ``db.json``.
+        secret: The page's secret, which ``shop_api`` reads as JSON.
         database: The database that its users log in to.
     """
 
-    def __init__(self, scene: Scene, postgres: Postgres, service: str, database: str) -> None:
+    def __init__(self, scene: Scene, postgres: Postgres, secret: str, database: str) -> None:
         self.scene, self.postgres = scene, postgres
-        self.service, self.database = service, database
-        self.environ = {**scene.environ(), **postgres.environ()}
+        self.secret, self.database = secret, database
+        self.environ = {**scene.environ(), **postgres.environ(), "BRIDGE_CONFIG": str(scene.config)}
         self.bridge: subprocess.Popen[bytes] | None = None
+        scene.config.write_text(_CONFIG.format(address=scene.vault.address))
+        scene.vault.write("secret", "shop/db", password="first")
+        _, _, shop, _ = blocks(sections("README.md")["Deploy"])
+        self.follow(shop.partition("vault-bridge sync")[0])
 
     def follow(self, script: str) -> str:
-        """Run commands of the page, and return their stdout."""
-        export = f'export BRIDGE_CONFIG="{self.scene.config}"\n'
-        return bash(export + script, self.scene.folder, self.environ)
+        """Run commands of the page, and return their stdout. A deploy starts the bridge."""
+        script = for_a_test(script).replace("/etc/vault-bridge", str(self.scene.folder))
+        before, deploy, after = script.partition("vault-bridge deploy\n")
+        output = bash(f"set -eu\n{before}", self.scene.folder, self.environ)
+        if deploy:
+            output += self.follow("vault-bridge check && vault-bridge plan")
+            self.start_bridge()
+            output += self.follow(after)
+        return output
 
     def start_bridge(self) -> None:
         """Run the bridge as the page's reader does; it dies with the test process."""
         command = ["setpriv", "--pdeathsig", "KILL", "--", *self.scene.command("run")]
-        quiet = subprocess.DEVNULL
+        log = self.scene.folder / "bridge.log"
         environ = {**self.environ, "PYTHONPATH": str(ROOT)}
-        self.bridge = subprocess.Popen(command, env=environ, stdout=quiet, stderr=quiet)
+        with log.open("wb") as output:
+            self.bridge = subprocess.Popen(command, env=environ, stdout=output, stderr=output)
+        eventually(lambda: '"leads"' in log.read_text())
 
     def close(self) -> None:
         """Stop the bridge."""
@@ -68,55 +83,45 @@ class Reader:
 
     def credential(self) -> Credential:
         """Return the credential that every task has."""
-        contents = set(self.scene.engine.read(self.service, "db.json"))
+        eventually(self._all_tasks_have_the_file)
+        contents = set(self.scene.engine.read("shop_api", self.secret))
         assert len(contents) == 1
         fields = json.loads(contents.pop())
         assert fields.keys() == {"username", "password"}
         return fields["username"], fields["password"]
 
+    def _all_tasks_have_the_file(self) -> bool:
+        specs = [task["Spec"]["ContainerSpec"] for task in self.scene.engine.tasks("shop_api")]
+        return [len(spec.get("Secrets", ())) for spec in specs] == [2, 2]
+
     def can_login(self, credential: Credential) -> bool:
         return not self.postgres.can_login(*credential, database=self.database)
 
 
-@pytest.fixture
-def clean(postgres: Postgres) -> Iterator[Postgres]:
-    """Yield the server, and afterwards drop the pages' databases and users."""
-    yield postgres
-    for name in ("billing", "ledger", "shop"):
-        drop = SQL("drop database if exists {} with (force)")
-        postgres.execute(drop.format(Identifier(name)))
-    theirs = "^(billing_|ledger_|shop_|vault_|v-)"
-    roles = postgres.rows(
-        f"select rolname from pg_roles where rolname ~ '{theirs}' order by 1 desc"
-    )
-    for (role,) in roles:
-        postgres.execute(SQL("drop role if exists {}").format(Identifier(role)))
-
-
 def test_rotate_static_roles(quick: Scene, clean: Postgres) -> None:
-    reader = Reader(quick, clean, "shop_api", "billing")
-    quick.engine.update_service("shop_api", both_at_once)
-    *steps, last = [title for title in sections(_STATIC) if title[:1].isdecimal()]
-    replacements = {**_QUICK, "grace: 30s": "grace: 1s"}
-    output = reader.follow(instead(script_of(_STATIC, *steps), replacements))
+    with closing(Reader(quick, clean, "billing_db", "billing")) as reader:
+        _rotate_static_roles(reader, clean)
+
+
+def _rotate_static_roles(reader: Reader, clean: Postgres) -> None:
+    *set_up, last = steps(_STATIC)
+    output = reader.follow(script_of(_STATIC, *set_up))
     for expected in (
         "billing_b: Vault rotates it each 365d by itself",
-        "+ billing_db_v1  the password of static role billing_a",
-        "billing_db  v1     v1       Synced  UpToDate",
+        "+ billing_db_v1",
+        "billing_db v1: static role billing_a; user billing_a; Vault rotates it in 364d",
     ):
         assert expected in output
-    assert (
-        "billing_db v1: static role billing_a; user billing_a; Vault rotates it in 364d" in output
-    )
     former = reader.credential()
     assert former[0] == "billing_a"
     assert reader.can_login(former)
     assert "connections open" not in output
     login = {"user": former[0], "password": former[1], "dbname": "billing"}
     with psycopg.connect(host=clean.host, port=clean.port, autocommit=True, **login) as connection:
-        output = reader.follow(script_of(_STATIC, last))
+        reader.follow(script_of(_STATIC, last))
         with pytest.raises(psycopg.OperationalError):
             connection.execute("select 1")
+    output = reader.follow("vault-bridge status billing_db")
     assert "billing_db v2: static role billing_b; user billing_b" in output
     assert not reader.can_login(former)
     assert reader.credential()[0] == "billing_b"
@@ -124,11 +129,11 @@ def test_rotate_static_roles(quick: Scene, clean: Postgres) -> None:
 
 
 def test_shop_example_passes_check_on_the_documented_setup(quick: Scene, clean: Postgres) -> None:
-    reader, vault = Reader(quick, clean, "shop_api", "billing"), quick.vault
+    reader, vault = Reader(quick, clean, "billing_db", "billing"), quick.vault
     for page in (_DYNAMIC, _STATIC):
         _, first, second, *_ = sections(page)
         reader.follow(script_of(page, first, second))
-    for path in ("shop/db", "rotate/shop", "apps/mail"):
+    for path in ("rotate/shop", "rotate/billing", "apps/mail"):
         vault.write("secret", path, password="x")
     example = (ROOT / "config/shop.example.yaml").read_text()
     own = {"https://vault.example.net:8200": vault.address, "/run/secrets/": f"{quick.folder}/"}
@@ -141,23 +146,19 @@ def test_shop_example_passes_check_on_the_documented_setup(quick: Scene, clean: 
 @pytest.mark.parametrize("rotations", [2, pytest.param(10, marks=pytest.mark.acceptance)])
 def test_hold_leases_of_a_pipeline(quick: Scene, clean: Postgres, rotations: int) -> None:
     """Both credentials are valid until no task has the former, which then has 30 s at most."""
-    reader = Reader(quick, clean, "shop_worker", "ledger")
+    reader = Reader(quick, clean, "ledger_db", "ledger")
     _, first, second, *_ = sections(_DYNAMIC)
     renamed = {"shop": "ledger", "vault_admin": "ledger_admin"}
     reader.follow(instead(script_of(_DYNAMIC, first, second), renamed))
-    *steps, last = [title for title in sections(_PIPELINE) if title[:1].isdecimal()]
-    reader.follow(instead(script_of(_PIPELINE, *steps), _QUICK))
-    reader.start_bridge()
-    rotate = instead(script_of(_PIPELINE, last), {"vault-bridge sync ": "# it runs: "})
-    formers: list[Credential] = []
-    try:
-        _rotate(reader, rotate, formers, rotations)
-    finally:
-        reader.close()
+    *set_up, last = steps(_PIPELINE)
+    with closing(reader):
+        reader.follow(script_of(_PIPELINE, *set_up))
+        _rotate(reader, script_of(_PIPELINE, last), rotations)
 
 
-def _rotate(reader: Reader, rotate: str, formers: list[Credential], rotations: int) -> None:
+def _rotate(reader: Reader, rotate: str, rotations: int) -> None:
     scene = reader.scene
+    formers: list[Credential] = []
     for rotation in range(2, rotations + 2):
         former, lease = reader.credential(), _lease(scene)
         assert reader.can_login(former)

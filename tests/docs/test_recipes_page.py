@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import bash, blocks, instead, sections, tools
+from tests.docs.pages import bash, blocks, instead, sections, tools, yaml_blocks
 from tests.support.forks import ForkCommand
 from tests.support.lab import FORKS, ROOT
 from tests.support.moto import MOTO, Moto
@@ -28,10 +28,11 @@ TOFU = ROOT / "build/tofu"
 _CONFIG = """\
 vault:
   address: {address}
-  auth: {{method: approle, role_id_file: role_id, secret_id_file: secret_id}}
+  auth: {{method: approle, role_id_file: role_id, secret_id_file: secret_id, secret_id_ttl: 0s}}
   status: {{}}
 poll: {{interval: 500ms}}
-rollout: {{bake: 1s}}
+rollout:
+  bake: 1s
 secrets:
 """
 _LOGIN = """
@@ -39,6 +40,7 @@ vault-bridge policy --commands | sh
 vault read -field=role_id auth/approle/role/swarm-bridge/role-id > role_id
 vault write -f -field=secret_id auth/approle/role/swarm-bridge/secret-id > secret_id
 """
+_LOGIN_FILES = ("role_id", "secret_id")
 _OFFLINE = {
     "image: busybox": "image: busybox:local\n    deploy: {endpoint_mode: dnsrr,"
     " update_config: {monitor: 1s}}",
@@ -72,6 +74,9 @@ class Reader:
         exit_stack.enter_context(closing(ForkCommand(FORKS, folder / "tools/vault-bridge")))
 
     def sh(self, script, code=0, **environ):
+        """Run commands as for a bridge that runs in a shell, with its files in the folder."""
+        script = script.replace("/etc/vault-bridge", str(self.folder))
+        script = script.replace("vault-bridge deploy", "vault-bridge check")
         return bash(f"set -e -o pipefail\n{script}", self.folder, self.environ | environ, code)
 
     def edit(self, old, new):
@@ -131,7 +136,7 @@ def test_environment_variables_arrive_exactly(reader):
     values = 'it\'s "me"\n', f"'{password}' ${{HOME}} \r\\"
     reader.vault.write("secret", "shop/mailer", SMTP_USER=values[0], SMTP_PASSWORD=values[1])
     assert "FormatCannotHold" in reader.sh("vault-bridge sync --json", 3)
-    reader.edit("    format: dotenv\n", re.search(r"```yaml\n(.*?)```", recipe, re.DOTALL)[1])
+    reader.edit("    format: dotenv\n", yaml_blocks(recipe)[0])
     reader.sh("vault-bridge sync")
     assert variables() == values
 
@@ -139,8 +144,7 @@ def test_environment_variables_arrive_exactly(reader):
 def test_one_file_from_several_paths_rolls_once(reader):
     deploy, rotate = blocks(RECIPES["One file from several paths"])
     swarm = reader.swarm
-    reader.edit("rollout: {bake: 1s}\n", "")
-    reader.sh(instead(deploy, _OFFLINE | {"{settle:": "{bake: 1s, settle:"}))
+    reader.sh(instead(deploy, _OFFLINE))
     swarm.wait_running("web_app", 1)
     expected = "smtp_password = first\npayments_key = first\n"
     assert swarm.run("web_app", "cat", "/etc/web.ini") == [expected]
@@ -166,25 +170,23 @@ def test_cloud_login_through_the_agents_sink(new_reader, tmp_path, monkeypatch):
     endpoints = dict.fromkeys(("endpoint", "iam_endpoint", "sts_endpoint"), moto.address)
     dummy = {"access_key": "dummy", "secret_key": "dummy", "sts_region": "us-east-1"}
     vault.put("auth/aws/config/client", **endpoints, **dummy)
-    vault.write("secret", "shop/db", password="first")
     sink = tmp_path / "agent"
-    set_up, log_in = (
-        instead(block, {"/run/vault-agent": str(sink)})
-        for block in blocks(RECIPES["Log in with a cloud identity"])
-    )
+    recipe = instead(RECIPES["Log in with a cloud identity"], {"/run/vault-agent": str(sink)})
+    set_up, log_in = blocks(recipe)
+    (approle,) = re.findall(r"  auth: .*\n", reader.config.read_text())
+    reader.edit(approle, *yaml_blocks(recipe))
     reader.sh(set_up)
     reader.sh(instead(log_in, {"vault agent": "timeout 120 vault agent"}), VAULT_TOKEN="")
     token = (sink / "token").read_text()
     login = vault.put("auth/token/lookup", token=token)["data"]
     assert (login["path"], login["policies"]) == ("auth/aws/login", ["swarm-bridge"])
 
-    reader.edit("secrets:", "poll: {interval: 500ms}\nsecrets:")
     reader.start_bridge()
-    eventually(lambda: reader.swarm.secret_names("db_password_v1"))
+    eventually(lambda: reader.swarm.secret_names("session_key_v1"))
     reader.sh(log_in, VAULT_TOKEN="")
     vault.put("auth/token/revoke", token=token)
-    vault.write("secret", "shop/db", password="second")
-    eventually(lambda: reader.swarm.secret_names("db_password_v2"))
+    vault.write("secret", "shop/session", key="second")
+    eventually(lambda: reader.swarm.secret_names("session_key_v2"))
 
 
 def test_one_secret_from_another_namespace(reader):
@@ -208,7 +210,8 @@ def test_opentofu_writes_what_the_bridges_script_writes(new_reader, tmp_path):
     (tmp_path / ".tofurc").write_text(source)
     (tmp_path / "tools/tofu").symlink_to(TOFU / "bin/tofu")
     script = "".join(blocks(RECIPES["The policy and role with OpenTofu"]))
-    reader.sh(instead(script, {"tofu apply": "tofu apply -auto-approve"}))
+    as_files = {f"| docker secret create vault_{name} -": f"> {name}" for name in _LOGIN_FILES}
+    reader.sh(instead(script, {"tofu apply": "tofu apply -auto-approve", **as_files}))
 
     def granted():
         paths = "auth/approle/role/swarm-bridge", "sys/policies/acl/swarm-bridge"

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import json
-import re
 import shutil
+import signal
 import tempfile
 from contextlib import ExitStack, closing, contextmanager
+from functools import cached_property
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import pytest
+import yaml
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from bridge import __version__
-from tests.docs.pages import blocks, instead, script_of, sections
+from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps, yaml_blocks
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import docker, import_bridge, import_haproxy
@@ -30,8 +34,13 @@ pytestmark = [pytest.mark.delivery, pytest.mark.timeout(1800)]
 
 STACK = "docs/how-to/run-as-a-stack.md"
 ADD = "docs/how-to/add-a-secret.md"
+DATABASE = "docs/how-to/rotate-database-credentials.md"
+CERTIFICATES = "docs/how-to/renew-certificates.md"
+BY_HAND = "docs/how-to/from-hand-rotation.md"
 OWN = "docs/how-to/rotate-its-own-credential.md"
 IMAGE, NEXT = f"vault-swarm-bridge:{__version__}", "vault-swarm-bridge:next"
+_NOT_DEPLOYED = "`vault-bridge deploy` applies it"
+APPLY = script_of(ADD, "3. Extend the policy, and deploy")
 
 
 class Site:
@@ -49,14 +58,24 @@ class Site:
         self.vault = VaultServer(folder / "vault", (*self.authority.issue("vault", address), ca))
         exit_stack.enter_context(closing(self.vault)).start()
         port = urlsplit(self.vault.address).port
-        exit_stack.enter_context(closing(Relay(nodes.namespace("m1"), address, port)))
-        self.database = exit_stack.enter_context(
-            closing(Database(self.vault, postgres, "stackpages"))
-        )
+        for server in ((address, port), (postgres.host, postgres.port)):
+            exit_stack.enter_context(closing(Relay(nodes.namespace("m1"), *server)))
+        self.exit_stack, self.postgres = exit_stack, postgres
         login = {"VAULT_ADDR": f"https://{address}:{port}", "VAULT_TOKEN": self.vault.token}
+        login |= postgres.environ()
         self.manager = Manager(nodes, "m1", folder / "home", VAULT_CACERT=str(ca), **login)
         self.sh = self.manager.sh
         self.sh("vault secrets list | grep ^secret/ || vault secrets enable -path=secret kv-v2")
+
+    @cached_property
+    def database(self):
+        """A database with an engine of its own, for tests that do not follow the database page."""
+        database = Database(self.vault, self.postgres, "stackpages")
+        return self.exit_stack.enter_context(closing(database))
+
+    def follow(self, page, *titles):
+        """Run sections of a page; by default its numbered steps."""
+        return self.sh(for_a_test(script_of(page, *(titles or steps(page)))))
 
     def set_up(self, options=""):
         self.init(options)
@@ -101,12 +120,10 @@ class Site:
 
     def deploy_and_rotate(self):
         _, deploy, shop, rotate = blocks(sections("README.md")["Deploy"])
-        self.sh(deploy.splitlines()[-1])
-        offline = {"stack deploy": "stack deploy --resolve-image never"}
-        local = {"busybox": "busybox:local", "{replicas": "{endpoint_mode: dnsrr, replicas"}
-        self.sh(instead(shop, offline | local))
-        assert self.sh(instead(rotate, offline)).endswith("second")
-        eventually(self.runs_on_the_alias)
+        assert "of audit log a day" in self.sh(deploy.splitlines()[-1])
+        self.sh(for_a_test(shop))
+        assert self.sh(for_a_test(rotate)).endswith("second")
+        self.wait_for("db_password")
         assert self.swarm.read("shop_api", "db_password") == ["second"] * 2
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
         assert status["credential"] == {"ends": None}
@@ -124,7 +141,7 @@ class Site:
         self.sh(f'echo "trees: [{tree}]" >> /etc/vault-bridge/bridge.yaml')
         self.sh("vault kv put secret/apps/mail key=k; printf k | docker secret create app_mail -")
         self.swarm.create_service("shop_mail", replicas=0, secrets=[("app_mail", "key")])
-        self.sh(script_of(ADD))
+        self.sh(APPLY)
         entry = self.sh("vault-bridge adopt app_mail 2>&1 >/dev/null", 3).splitlines()[-1]
         self.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}\n  db_password:\n")
         self.sh("vault-bridge adopt app_mail")
@@ -135,9 +152,22 @@ class Site:
         )
         assert self.swarm.references("shop_mail") == {"key": "app_mail"}
 
-    def runs_on_the_alias(self):
-        specs = [task["Spec"]["ContainerSpec"] for task in self.swarm.tasks("shop_api")]
-        return [spec["Secrets"][0]["SecretName"] for spec in specs] == ["db_password"] * 2
+    def wait_for(self, *names):
+        """Wait until both tasks of the shop have these Docker secrets, among others."""
+
+        def have_them():
+            specs = [task["Spec"]["ContainerSpec"] for task in self.swarm.tasks("shop_api")]
+            held = [{secret["SecretName"] for secret in spec["Secrets"]} for spec in specs]
+            update = self.swarm.service("shop_api").get("UpdateStatus") or {}
+            is_updating = update.get("State") == "updating"
+            return not is_updating and [set(names) <= each for each in held] == [True, True]
+
+        eventually(have_them)
+
+    def file(self, target):
+        """Return the content that all tasks of the shop have in a file."""
+        (content,) = set(self.swarm.read("shop_api", target))
+        return content
 
     def hurry(self):
         """Shorten the stack's waits, but not a bridge's start period."""
@@ -150,40 +180,121 @@ class Site:
             self.manager.edit("bridge.yml", old, new)
 
     def add(self, page, title):
-        entry = re.search(r"```yaml\n(.*?)```", sections(page)[title], re.DOTALL)[1]
-        entry = entry.replace("mount: database", f"mount: {self.database.mount}")
+        entry = yaml_blocks(sections(page)[title])[0]
         self.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}  db_password:\n")
 
     def bridges(self):
         return {task["ID"] for task in self.swarm.tasks("bridge_bridge")}
 
-    def add_kv(self):
-        self.sh("vault kv put secret/shop/api key=k-123")
-        self.add(ADD, "From KV")
+    def rotate_database_credentials(self):
+        *set_up, rotate = steps(DATABASE)
+        self.follow(DATABASE, *set_up)
+        self.wait_for("shop_dsn")
+        former = self.logs_in()
+        self.follow(DATABASE, rotate)
+        user = self.logs_in()
+        assert user != former
+        assert self.postgres.rows("select rolname from pg_roles where rolname ~ '^v-'") == [(user,)]
+
+    def logs_in(self):
+        """Log in with the credential that the tasks have, and return its user."""
+        dsn = urlsplit(self.file("shop_dsn"))
+        refusal = self.postgres.can_login(dsn.username, unquote(dsn.password), database="shop")
+        assert not refusal
+        return dsn.username
+
+    def add_kv_and_forget_to_deploy(self):
+        self.follow(ADD, *steps(ADD)[:2])
         before = self.bridges()
         assert 'path "secret/data/shop/api"' in self.sh("vault-bridge deploy", 3)
         assert self.bridges() == before
         for command, code in (("check", 3), ("plan", 3), ("policy", 0)):
             output = self.sh(f"vault-bridge {command}", code)
             assert "shop/api" in output
-            assert "the running bridge has another configuration" in output
-        assert "+ api_key_v1" in self.sh(script_of(ADD))
+            assert _NOT_DEPLOYED in output
+        for command, code in (("status api_key", 2), ("wait secret/shop/api", 3)):
+            assert _NOT_DEPLOYED in self.sh(f"vault-bridge {command}", code)
+
+    def renew_certificates_and_finish_kv(self):
+        """The page's deploy also applies the entry that was forgotten."""
+        before = self.bridges()
+        *set_up, renew = steps(CERTIFICATES)
+        assert "+ api_key_v1" in self.follow(CERTIFICATES, *set_up)
         assert not self.bridges() & before
-        assert "another configuration" not in self.sh("vault-bridge sync")
-        assert self.swarm.read("shop_api", "api_key") == ["k-123"] * 2
+        self.wait_for("shop_tls_cert", "shop_tls_key")
+        former = self.certificate()
+        self.follow(CERTIFICATES, renew)
+        assert self.certificate() != former
+        serial = former.serial_number.to_bytes(20).lstrip(b"\0").hex(":")
+        assert self.vault.get(f"pki/cert/{serial}")["revocation_time"]
 
-    def add_role(self):
-        self.database.role("shop")
+        assert _NOT_DEPLOYED not in self.follow(ADD, steps(ADD)[3])
+        self.wait_for("api_key")
+        assert self.file("api_key") == "k-123"
+
+    def certificate(self):
+        """Return the tasks' certificate, which must fit their key and the page's CA."""
+        certificate = x509.load_pem_x509_certificate(self.file("shop_tls_cert").encode())
+        authority = x509.load_pem_x509_certificate((self.manager.home / "shop-ca.pem").read_bytes())
+        certificate.verify_directly_issued_by(authority)
+        key = load_pem_private_key(self.file("shop_tls_key").encode(), None)
+        assert key.public_key() == certificate.public_key()
+        return certificate
+
+    def take_over_a_hand_made_secret(self):
+        *set_up, rotate = steps(BY_HAND)
+        self.follow(BY_HAND, "")
+        tasks = self.swarm.tasks("shop_api")
+        output = self.follow(BY_HAND, *set_up)
+        assert "= smtp_password_v2  version 2 in Vault, the current one; used by shop_api" in output
+        assert "= smtp_password_v1  version 1 in Vault" in output
+        assert {t["ID"] for t in self.swarm.tasks("shop_api")} == {t["ID"] for t in tasks}
+        self.follow(BY_HAND, rotate)
+        assert self.swarm.references("shop_api")["smtp_password"] == "smtp_password_v3"
+        assert self.file("smtp_password") == "third-password"
+        stat = self.swarm.run("shop_api", "stat", "-c", "%u %g %a", "/run/secrets/smtp_password")
+        assert stat == ["1000 1000 400\n"] * 2
+
+    def replace_a_user_file_and_a_password_file(self):
+        self.sh("for name in pg_user pg_password; do echo old | docker secret create $name -; done")
+        file = self.manager.home / "shop.yml"
+        stack = yaml.safe_load(file.read_text())
+        stack["services"]["api"]["secrets"] += ["pg_user", "pg_password"]
+        stack["secrets"] |= {name: {"external": True} for name in ("pg_user", "pg_password")}
+        deploy = for_a_test("docker stack deploy -c shop.yml shop")
+        file.write_text(yaml.safe_dump(stack))
+        self.sh(deploy)
+
+        title = "From a user file and a password file"
+        self.follow(DATABASE, *steps(DATABASE)[:2])
         self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
-        self.add(ADD, "From a database role")
-        self.sh(f"{script_of(ADD)}\nvault-bridge sync")
-        self.logs_in()
+        self.add(DATABASE, title)
+        self.manager.edit("bridge.yaml", "rotate/shop}\n", "rotate/shop}\n      grace: 1s\n")
+        self.sh(f"{APPLY}\nvault-bridge sync")
+        stack["secrets"] |= yaml.safe_load(yaml_blocks(sections(DATABASE)[title])[1])["secrets"]
+        file.write_text(yaml.safe_dump(stack))
+        self.sh(deploy)
+        self.follow(DATABASE, steps(DATABASE)[-1])
+        login = self.file("pg_user"), self.file("pg_password")
+        assert not self.postgres.can_login(*login, database="shop")
 
-    def logs_in(self):
-        dsn = urlsplit(self.swarm.read("shop_api", "dsn")[0])
-        login = dsn.username, unquote(dsn.password)
-        refusal = self.database.postgres.can_login(*login, database=self.database.name)
-        assert not refusal
+    def trust_a_new_ca(self):
+        """Vault has the new certificate already, which is the harder of the page's two cases."""
+        authority = Authority(self.folder / "new-ca")
+        for new in authority.issue("vault", PrivateSwarm.ADDRESS):
+            shutil.copyfile(new, self.folder / "ca" / new.name)
+        shutil.copyfile(authority.file, self.manager.home / "new-ca.pem")
+        self.manager.environ["VAULT_CACERT"] = str(authority.file)
+        self.vault._server.process.send_signal(signal.SIGHUP)  # noqa: SLF001
+        self.sh("until vault status; do sleep 0.2; done")
+        self.sh("vault-bridge check", 4)
+        script = script_of(STACK, "Trust a new CA for Vault")
+        edit, deploy, _ = script.partition("vault-bridge deploy")
+        self.sh(edit)
+        assert _NOT_DEPLOYED in self.sh("vault-bridge list")
+        self.sh(deploy)
+        self.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
+        assert self.file("db_password") == "third"
 
     def deploy_bad_files(self):
         before = self.swarm.service("bridge_bridge")["Version"]
@@ -250,23 +361,25 @@ class Site:
 
 
 @pytest.fixture
-def site(run_directory, postgres, filtered):
+def site(run_directory, clean, filtered):
     with ExitStack() as exit_stack:
         folder = Path(tempfile.mkdtemp(dir=run_directory))
         for each in (run_directory, folder):
             each.chmod(0o711)  # a remapped root has to reach the engine's data
-        yield lambda managers, **engine: Site(exit_stack, folder, managers, postgres, **engine)
+        yield lambda managers, **engine: Site(exit_stack, folder, managers, clean, **engine)
 
 
 @pytest.mark.parametrize("managers", [1, pytest.param(3, marks=pytest.mark.acceptance)])
 def test_from_set_up_to_uninstall(site, managers):
+    """The README, the database page and the certificate page in a row, and the stack's life."""
     site = site(managers)
     site.set_up("--publish")
     assert "service shop_api" in {line["object"] for line in site.guards_log("guard_allowed")}
     site.sh("cp -r /etc/vault-bridge /etc/stale")
-    site.add_kv()
+    site.rotate_database_credentials()
+    site.add_kv_and_forget_to_deploy()
+    site.renew_certificates_and_finish_kv()
     site.deploy_a_stale_copy()
-    site.add_role()
     site.deploy_bad_files()
     site.open_page()
     site.check_without_root()
@@ -305,6 +418,16 @@ def test_later_changes(site):
     )
     assert "Swarm rolled it back" in site.sh("vault-bridge deploy", 5)
     assert site.bridges() == before
+
+
+@pytest.mark.acceptance
+def test_moving_in_and_a_new_ca(site):
+    site = site(1)
+    site.set_up()
+    site.take_over_a_hand_made_secret()
+    site.replace_a_user_file_and_a_password_file()
+    assert site.refusals() == []
+    site.trust_a_new_ca()
 
 
 @pytest.mark.acceptance
