@@ -15,6 +15,7 @@ from bridge.model.cycle.actions import SwitchAlias
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, read_former_aliases
+from bridge.model.stored.leased import held_by
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, COPY, RETIRING, UNUSED, WOKEN
 from bridge.servers.label_writes import write_labels
@@ -126,7 +127,8 @@ class Switcher:
         if fields is None:
             return None
         with suppress(ContentRefused):
-            data = render_files(fields, action.content)
+            content_fields, _ = held_by(fields, action.content.lease)
+            data = render_files(content_fields, action.content)
             if self._holds(version, data):
                 return data
         raise VaultRefused(
