@@ -233,21 +233,21 @@ class Links:
         return set()
 
     def _up_to_services(self, secret: Key) -> tuple[set[Key], int]:
-        """Return the keys that are linked through no service, and how many services mount them."""
+        """Return the keys that are linked through no service, and the most services of one."""
         keys: set[Key] = set()
-        users: set[Key] = set()
+        most_users = 0
         pending = [secret]
         while pending:
             key = pending.pop()
             if key in keys:
                 continue
             keys.add(key)
-            for node in self._holders.get(key, ()):
-                if node.is_service:
-                    users.add(node.keys[0])
-                else:
-                    pending += node.keys
-        return keys, len(users)
+            holders = self._holders.get(key, ())
+            secrets = [node for node in holders if not node.is_service]
+            most_users = max(most_users, len(holders) - len(secrets))
+            for node in secrets:
+                pending += node.keys
+        return keys, most_users
 
     def everything(self) -> Group:
         """Return the group of all objects."""
