@@ -38,8 +38,8 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
     reads no value, and looks for a field by its name, if Vault grants that.
 
-    Findings with one cause are printed as one, and many passed checks are only counted. `--verbose`
-    and `--json` list every finding.
+    Findings with one cause are printed as one, and many passed checks are only counted. Verbose
+    and JSON output list every finding.
     """
     configuration = options.load(log_ignored=False)
     if docker_host is not None:

@@ -6,12 +6,14 @@ The mark ``drift`` lists the first cells of the page's rows that a test covers.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
 import docker
 import pytest
+import yaml
 
 from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
@@ -284,6 +286,23 @@ def test_removed_and_foreign_references_are_repaired_or_held(lab: Lab) -> None:
     assert lab.swarm.references(lab.name("api")) == {"pw": lab.name("db_v7")}
     lab.rotate("db")
     _step_until_references(lab, "api", pw="db_v4")
+
+
+@pytest.mark.drift("the stack's file lacks the secret altogether; the bridge adds it again")
+def test_a_deploy_without_the_secret_is_repaired_and_reported(lab: Lab) -> None:
+    lab.secret("db", {"api": {"target": "pw"}})
+    _mirror(lab, "db")
+    stack = {"com.docker.stack.namespace": "shop"}
+    lab.service("api", replicas=0, labels=stack, **_with_versions(lab, pw="db_v1"))
+    _mirror(lab, "db")
+    _remove_references(lab, "api")
+    lab.cli("sync")
+    assert lab.swarm.references(lab.name("api")) == {"pw": lab.name("db_v2")}
+    status = lab.status()["db"]
+    assert (status["state"], status["reason"]) == ("Synced", "StaleDeploy")
+    of_service = re.findall("`(secrets: .*?)`", status["to_do"])[0]
+    (entry,) = yaml.safe_load(of_service)["secrets"]
+    assert (entry["source"], entry["target"]) == (lab.name("db"), "pw")
 
 
 @pytest.mark.drift("updates a service while it rolls")

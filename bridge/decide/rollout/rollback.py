@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from bridge.decide.versions.former import rollback_targets
+from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Facts, Purpose, withheld
 from bridge.model.advice.step import (

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from bridge.decide.versions.former import rollback_targets
+from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, OperatorRequest

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.versions.former import rollback_targets
+from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
 from bridge.model.advice.step import (
     Step,
