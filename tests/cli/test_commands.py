@@ -60,7 +60,9 @@ def test_plan_shows_the_changes_and_writes_nothing(lab: Lab) -> None:
     lab.secret("db", {"api": {"target": "db"}, "worker": {}})
     lab.rotate("db")
     db, api, worker = lab.name("db"), lab.name("api"), lab.name("worker")
-    create, roll, held, blank, count, estimate, unverified = lab.cli("plan", code=3).splitlines()
+    lines = lab.cli("plan", code=3).splitlines()
+    create, roll, held, to_do, blank, count, estimate, unverified = lines
+    assert to_do.strip().startswith("To do: deploy the service")
     assert estimate.startswith("That takes about ")
     expected = f"+ {db}_v1 version 1 of {lab.mount}/db, content unverified"
     assert create.split() == expected.split()
@@ -114,6 +116,7 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
         "cause": "UpToDate",
         "unchecked": None,
         "message": "",
+        "to_do": "",
         "versions": [1],
         "unused": [],
         "leases": [],

@@ -64,5 +64,6 @@ def test_resynced_content_that_breaks_a_service_is_rolled_back(lab: Lab) -> None
     status = lab.status(code=5)["db"]
     assert (status["state"], status["reason"]) == ("Degraded", "RollFailed")
     refused = lab.run("resync", name, "--wait", code=3).stderr
-    assert f"vault-bridge retry {name}" in refused
+    assert f"`vault-bridge status {name}` gives the next steps" in refused
+    assert f"vault-bridge retry {name}" in lab.status(code=None)["db"]["to_do"]
     assert process.stop() == 0

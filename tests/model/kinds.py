@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
@@ -405,7 +406,7 @@ class Kinds(Exiting, Model):
         assert not self.is_reported_synced("db")
         for hold in self.plan.holds:
             if hold.reason == Reason.WOULD_RERUN:
-                assert "on_finished_job" in hold.message, hold
+                assert "on_finished_job" in in_words(hold.steps), hold
 
 
 class KindDeploys(KvStack, ExitingInAStack, Kinds):

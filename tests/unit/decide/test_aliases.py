@@ -7,6 +7,8 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.advice import next_steps
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -274,7 +276,7 @@ def test_a_secret_that_is_not_ours_is_never_replaced():
     stack.rotate("p2")
     assert (stack.alias, stack.specs) == ("p1", {"db_v2"})
     assert (stack.condition.state, stack.condition.reason) == (State.SYNCED, Reason.ALIAS_UNMANAGED)
-    assert "`vault-bridge adopt db`" in stack.condition.message
+    assert "`vault-bridge adopt db`" in in_words(next_steps(stack.condition), "db")
 
 
 @pytest.mark.parametrize("files", [(), ("user", "password")])
@@ -429,7 +431,7 @@ def test_an_alias_with_the_name_of_another_secrets_version_asks_for_another_name
     stack.cycles_come_to_rest()
     (condition,) = (each for each in stack.plan.conditions if each.name == "mq")
     assert condition.reason == Reason.ALIAS_UNMANAGED
-    assert "give `alias` another name" in condition.message
+    assert "give `alias` another name" in in_words(next_steps(condition))
 
 
 @pytest.mark.parametrize("change", ["format", "files"])

@@ -6,8 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.advice import next_steps
 from bridge.decide.cycle import decide
 from bridge.decide.forecast import foresee
+from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -80,6 +82,10 @@ class Shop(Bench):
     def holds(self):
         return {hold.reason: hold.message for hold in self.plan.holds}
 
+    def to_do(self, reason):
+        (condition,) = self.plan.conditions
+        return in_words(next_steps(condition, reason), "db")
+
 
 def test_a_plan_names_every_file():
     shop = Shop("user", "password")
@@ -98,7 +104,8 @@ def test_a_file_that_left_the_configuration_leaves_listed_services_only():
     shop.configure("user", entries=())
     shop.write()
     assert shop.has == {"db_user": "db_user_v1", "db_ca": "db_ca_v1"}
-    assert "does not have the file ca: list api" in shop.holds[Reason.CONTENT_CHANGED]
+    assert "does not have the file ca" in shop.holds[Reason.CONTENT_CHANGED]
+    assert "list api" in shop.to_do(Reason.CONTENT_CHANGED)
     shop.configure("user")
     shop.cycles_come_to_rest()
     assert shop.has == {"db_user": "db_user_v2"}
@@ -111,7 +118,7 @@ def test_a_rollback_to_a_version_without_a_file_waits_for_the_former_configurati
     shop.write()
     shop.ask("rollback", None)
     assert shop.has == {"db_user": "db_user_v2", "db_password": "db_password_v2"}
-    assert "configure the files of db as they were" in shop.holds[Reason.NO_WAY_BACK]
+    assert "configure the files of db as they were" in shop.to_do(Reason.NO_WAY_BACK)
     shop.configure()
     shop.cycles_come_to_rest()
     assert shop.has == {"db": "db_v1"}
@@ -134,7 +141,7 @@ def test_a_file_that_somebody_removed_holds_who_needs_it_until_resync():
     shop.configure("user", "ca")
     shop.cycles_come_to_rest()
     assert shop.has == {}
-    assert "vault-bridge resync db" in shop.holds[Reason.CONTENT_CHANGED]
+    assert "vault-bridge resync db" in shop.to_do(Reason.CONTENT_CHANGED)
     shop.ask("resync")
     assert shop.has.keys() == {"db_user", "db_ca"}
     assert not shop.holds
