@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from bridge.model.advice.words import in_words
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.leased import Gone
@@ -699,7 +700,7 @@ def test_a_failed_check_is_raised_despite_a_crash_after_it(model: LeasedModel) -
 def test_a_split_static_pair_names_the_commands_that_join_it(command: str) -> None:
     model = at_rest(["rollback", "rollback"], kind="static")
     model.ill_during_a_rotation("a", 10)
-    assert f"`vault-bridge {command}`" in model.cycle().holds[0].message
+    assert f"`vault-bridge {command}`" in in_words(model.cycle().holds[0].steps, "db")
     if command == "retry db":
         model.operator.retry("db", "")
     else:

@@ -23,6 +23,7 @@ from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench
+from tests.support.builders import shown
 from tests.support.fakes import LATE, POISON, Json
 
 
@@ -150,7 +151,7 @@ def test_a_service_recovers_from_a_rollback_to_an_invalid_good_version(action: s
     assert pair.plan
     condition = pair.plan.conditions[0]
     assert condition.state == State.DEGRADED
-    assert "`vault-bridge resume db` undoes the rollback" in condition.message
+    assert "undo the rollback: `vault-bridge resume db`" in shown(pair.plan)
     pair.comes("db", "newest")
     pair.comes("key", POISON)
     stays, blamed = pair.rests()
