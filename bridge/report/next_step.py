@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bridge.decide.advice import next_steps, steps_for_unchecked
 from bridge.model.advice.words import in_words
 from bridge.model.cycle.conditions import Condition
@@ -23,6 +25,12 @@ def next_step(
         service = only_affected(condition, cause or condition.innermost)
     steps = next_steps(condition, cause, service=service)
     return with_deadline(in_words(steps, name or condition.name, service), condition)
+
+
+def without_lease_ids(condition: Condition) -> Condition:
+    """Return a condition whose steps name no lease id, for outputs that are stored or passed on."""
+    unrevoked = tuple(replace(credential, lease="") for credential in condition.unrevoked)
+    return replace(condition, unrevoked=unrevoked) if unrevoked else condition
 
 
 def affected_services(condition: Condition) -> list[str]:

@@ -9,7 +9,7 @@ from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_AWAY, Reason
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
-from bridge.report.next_step import next_step
+from bridge.report.next_step import next_step, without_lease_ids
 from bridge.report.notifications.problems import SWARM_AWAY, Facts, Place
 from bridge.report.remedies import remedy
 
@@ -151,9 +151,7 @@ def _step(reason: Reason, secret: str, name: str, service: str, facts: Facts) ->
     is_alarm = reason == Reason.LEASE_ENDING and condition.cause is not None
     if reason not in (condition.reason, condition.cause) and not is_alarm:
         condition = replace(condition, reason=reason, cause=None, deadline=None)
-    # A lease id does not leave the swarm and Vault.
-    unrevoked = tuple(replace(credential, lease="") for credential in condition.unrevoked)
-    return next_step(replace(condition, unrevoked=unrevoked), name=name, service=service)
+    return next_step(without_lease_ids(condition), name=name, service=service)
 
 
 def _closing_hint(cause: str) -> str:

@@ -18,7 +18,12 @@ from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
-from bridge.report.next_step import affected_services, next_step, step_for_unchecked
+from bridge.report.next_step import (
+    affected_services,
+    next_step,
+    step_for_unchecked,
+    without_lease_ids,
+)
 from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
 
 
@@ -37,7 +42,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "unused": list(condition.unused),
                 "created": _time(condition.created),
                 "cause": condition.innermost,
-                "to_do": "" if condition.state == State.ROLLING else next_step(condition),
+                "to_do": _to_do(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
                 "overdue_at": _time(condition.overdue_at),
@@ -62,6 +67,10 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
             for condition in conditions
         ]
     }
+
+
+def _to_do(condition: Condition) -> str:
+    return "" if condition.state == State.ROLLING else next_step(without_lease_ids(condition))
 
 
 def _lease_json(lease: LeaseCondition) -> dict[str, Any]:

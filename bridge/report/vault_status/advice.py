@@ -25,7 +25,7 @@ from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Family, Owner, Reason, State
 from bridge.model.versions.source import Source
-from bridge.report.next_step import only_affected, with_deadline
+from bridge.report.next_step import only_affected, with_deadline, without_lease_ids
 from bridge.sources.pki.source import PkiRole
 
 OPERATORS = "for the swarm's operators"
@@ -98,13 +98,15 @@ class VaultReader:
             holds: The reasons of the secret's lasting holds, which a worse condition may hide.
             awaited: The steps for each obstacle of its rotation that is no hold.
         """
-        condition = self.condition
+        condition = without_lease_ids(self.condition)
         gates = [reason for reason in Reason if reason in holds and reason.family == Family.GATE]
         cause = _cause_of_steps(condition, gates)
         steps = next_steps(condition, cause, gates=gates) if cause else ()
         # The steps for a hold or a failure come first; those for a mere warning come last.
         is_stuck = bool(steps) and condition.state in (State.HELD, State.DEGRADED)
-        if not is_stuck and (obstacle_steps := one_after_another(awaited)):
+        # Every job and missing service is an obstacle, so those steps include the cause's own.
+        is_obstacle = cause in (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
+        if (is_obstacle or not is_stuck) and (obstacle_steps := one_after_another(awaited)):
             return self._worded(obstacle_steps, None)
         if not steps and condition.state == State.SYNCED:
             return self._worded(steps_for_unchecked(condition), None)

@@ -336,7 +336,7 @@ def _judge_unseen(unseen: str, status: SecretStatus) -> Verdict:
 def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Verdict:
     """Judge an earlier version. A later one may bring the former value back, so none is unused."""
     if complete and status.rollout == "held" and not goal.until_unused:
-        return Verdict(Result.DONE, status.summary)
+        return Verdict(Result.DONE, status.summary, status.to_do)
     message = f"v{goal.wanted.version} is superseded: {status.summary}"
     to_do = "wait for the current version: leave out --version"
     if goal.current is None:  # a role's path needs the number
@@ -346,7 +346,7 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
 
 def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
     if not goal.until_unused:
-        return Verdict(Result.DONE, status.summary)
+        return Verdict(Result.DONE, status.summary, status.to_do)
     former = _former(goal, status)
     if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
@@ -363,7 +363,7 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
         message = f"{status.summary}; the value before v{rotation} is unused"
         to_do = f"revoke only the value before v{rotation}: that of v{rotation} is still in use"
         return Verdict(Result.DONE, message, to_do, frees=frees)
-    return Verdict(Result.DONE, status.summary, frees=frees)
+    return Verdict(Result.DONE, status.summary, status.to_do, frees=frees)
 
 
 def _was_pruned(status: SecretStatus) -> bool:
