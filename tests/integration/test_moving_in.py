@@ -60,14 +60,13 @@ def test_a_stack_that_still_says_file_is_told_the_edit_and_its_removal_keeps_the
     lab.sync()
     assert edit in _words(lab, "status", alias)
 
-    lab.cli("adopt")
+    assert edit in " ".join(lab.run("adopt").stderr.split())
     lab.sync()
     value = lab.rotate("shop_db")
     lab.sync()
     assert not stack.deploy()
     assert "only updates to Labels are allowed" in stack.failures[-1][1]
     status = _words(lab, "status", alias)
-    assert edit in status
     assert f"restarts {api}" in status
 
     stack = _stack(lab, {"external": True, "name": alias})
