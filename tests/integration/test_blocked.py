@@ -68,8 +68,8 @@ def test_unschedulable_task_does_not_fail_the_version(lab: Lab) -> None:
         lab.cli("sync", "--timeout", "240", code=3)
         status = lab.status(code=3)
         for name, (hindrance, remedy) in hindrances.items():
-            message = _assert_held(status[f"pw_{name}"], "CannotBeScheduled", hindrance)
-            assert remedy in message
+            _assert_held(status[f"pw_{name}"], "CannotBeScheduled", hindrance)
+            assert remedy in status[f"pw_{name}"]["to_do"]
             assert lab.swarm.read(lab.name(name), "pw") == [good[name]]
             assert lab.swarm.references(lab.name(name)) == {"pw": lab.name(f"pw_{name}_v1")}
 

@@ -173,9 +173,10 @@ def test_a_job_a_service_without_restarts_and_a_missing_one_are_named_with_their
     lab.start()
     lab.rotate("key", "key")
     output = wait(lab, *UNUSED, code=3)
-    commands = re.findall(r"`docker ([^`]+=0)`", output)
+    commands = re.findall(r"`docker ([^`]+=0) --detach`", output)
     assert commands == [f"service scale {lab.name(name)}=0" for name in ("job", "once")]
-    assert f"deploy {lab.name('gone')}" in output
+    assert f"{lab.name('gone')} does not exist" in output
+    assert "deploy the service" in " ".join(output.split())
 
     for command in commands:
         environ = lab.environ(DOCKER_HOST=lab.swarm.host)

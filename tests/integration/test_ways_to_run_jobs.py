@@ -158,8 +158,10 @@ def test_every_job_runs_when_it_is_next_due(lab):
     for service in ("migrate", "backup", "dump"):
         command = f"docker service scale {site.name(service)}=1"
         assert command in " ".join(output.split())
-        assert command in site.status_of(service)["message"]
-        assert any(command in line["message"] for line in bridge.lines("rolling"))
+        assert command in site.to_do()
+        assert "scaled to 0" in site.status_of(service)["message"]
+        lines = [line for line in bridge.lines("rolling") if line["service"] == site.name(service)]
+        assert any("scaled to 0" in line["message"] for line in lines)
     site.runs_with("two", "migrate", site.advised_command("migrate"))
     starts["migrate"] = site.deployer.deploy
     for service in ("backup", "dump"):

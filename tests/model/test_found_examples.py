@@ -317,7 +317,11 @@ def test_a_deleted_version_that_an_operator_chose_can_be_approved():
     model.a_rotation_that_cannot_be_started(name="c", times=1)
     model.gone(path="db", again=False)
     model.rolled_back_by_hand(name="b")
-    model.all_deployed_again_after_a_rollback(path="db", replicas=3, same=False)
+    model.a_whole_rotation("db", "good")
+    model.rolled_back_to("db", back=1)  # only `--to` chooses a deleted version
+    model.time_passes(8)
+    new_ids = model.deploy_again(list(model.ids.values()), 3, 4, same=False)
+    model.ids.update(zip(model.ids, new_ids, strict=True))
     model.time_passes(times=4, choice=6)
     assert model.advice_taken == ["approve db --all-waves"]
     model.teardown()
