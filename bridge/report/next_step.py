@@ -28,7 +28,7 @@ def next_step(
 
 
 def without_lease_ids(condition: Condition) -> Condition:
-    """Return a condition whose steps name no lease id, for outputs that are stored or passed on."""
+    """Return a condition whose steps name no lease id, for outputs that other programs keep."""
     unrevoked = tuple(replace(credential, lease="") for credential in condition.unrevoked)
     return replace(condition, unrevoked=unrevoked) if unrevoked else condition
 

@@ -25,7 +25,7 @@ from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Family, Owner, Reason, State
 from bridge.model.versions.source import Source
-from bridge.report.next_step import only_affected, with_deadline, without_lease_ids
+from bridge.report.next_step import only_affected, with_deadline
 from bridge.sources.pki.source import PkiRole
 
 OPERATORS = "for the swarm's operators"
@@ -98,7 +98,7 @@ class VaultReader:
             holds: The reasons of the secret's lasting holds, which a worse condition may hide.
             awaited: The steps for each obstacle of its rotation that is no hold.
         """
-        condition = without_lease_ids(self.condition)
+        condition = self.condition
         gates = [reason for reason in Reason if reason in holds and reason.family == Family.GATE]
         cause = _cause_of_steps(condition, gates)
         steps = next_steps(condition, cause, gates=gates) if cause else ()
