@@ -80,7 +80,7 @@ def print_table(table: Table, console: Console, spare: Iterable[str] = ()) -> No
 
     Args:
         spare: Titles of columns to drop, in this order, if the terminal is too narrow.
-            Such a table is never wrapped within its columns.
+            Such a table is wrapped only within columns that have a ``max_width``.
     """
     if console.is_terminal:
         unlimited, width = console.options.update(max_width=_UNLIMITED_WIDTH), console.width
@@ -111,7 +111,11 @@ def _without_column(table: Table, title: str) -> Table:
     narrower = Table(box=None, pad_edge=False, header_style=table.header_style)
     for column in columns:
         narrower.add_column(
-            column.header, justify=column.justify, no_wrap=column.no_wrap, overflow=column.overflow
+            column.header,
+            justify=column.justify,
+            no_wrap=column.no_wrap,
+            overflow=column.overflow,
+            max_width=column.max_width,
         )
     for cells in zip(*(column.cells for column in columns), strict=True):
         narrower.add_row(*cells)

@@ -73,8 +73,11 @@ def _cell(value: object) -> str:
 def print_listings(listings: Sequence[Listing], console: Console, now: float) -> None:
     """Print the table, and below it the cause and the whole step for each row that needs one."""
     table = Table(box=None, pad_edge=False, header_style="bold")
-    for title in _TITLES:
+    *facts, step = _TITLES
+    for title in facts:
         table.add_column(title, no_wrap=True, justify="right" if title == "AGE" else "left")
+    # A long step is wrapped, so that it does not cost all rows that column.
+    table.add_column(step, max_width=console.width // 3, overflow="fold")
     for listing in listings:
         for row in rows_of(listing):
             table.add_row(*(_text(cell, row) for cell in _cells(listing, row, now).items()))

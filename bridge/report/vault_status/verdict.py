@@ -336,7 +336,7 @@ def _judge_unseen(unseen: str, status: SecretStatus) -> Verdict:
 def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Verdict:
     """Judge an earlier version. A later one may bring the former value back, so none is unused."""
     if complete and status.rollout == "held" and not goal.until_unused:
-        return Verdict(Result.DONE, status.summary, status.to_do)
+        return Verdict(Result.DONE, status.summary)  # the status's advice is on the later version
     message = f"v{goal.wanted.version} is superseded: {status.summary}"
     to_do = "wait for the current version: leave out --version"
     if goal.current is None:  # a role's path needs the number

@@ -8,6 +8,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from rich.console import Console
 
 from bridge.cli.wait.follow import conclusion
 from bridge.encode.console import TextConsole
@@ -168,3 +169,33 @@ def test_the_text_of_a_row_stays_text():
     inventory_output.print_listings(listings, TextConsole(file=(out := io.StringIO())), NOW)
     assert "\x1b" not in out.getvalue()
     assert "[red]" in out.getvalue()
+
+
+def test_list_keeps_a_long_next_step_at_120_columns():
+    step = "take the service out of the configuration of this secret, or deploy it to the swarm"
+    row = Row(
+        secret="billing_invoice_signing_key",
+        source="secret/billing/invoice-signing-key",
+        vault_version=12,
+        running_version=11,
+        state="Degraded",
+        overdue=True,
+        next_step=step,
+    )
+    listings = [inventory.Listing(name="production", state="Running", rows=(row,))]
+    out = io.StringIO()
+    console = Console(file=out, width=120, force_terminal=True, color_system=None)
+    inventory_output.print_listings(listings, console, NOW)
+    header, *lines = out.getvalue().split("\n\n")[0].splitlines()
+    assert max(map(len, (header, *lines))) <= 120
+    assert lines[0].startswith(row.secret)
+    assert " ".join(line[header.index("NEXT STEP") :].strip() for line in lines) == step
+
+
+def test_a_successful_wait_has_no_advice_about_a_later_version():
+    status = status_of(swarm(BAKED, FAILED, on=1))
+    assert status.to_do
+    goal = Goal(status.source, Version(1, created(1)), Version(2, created(2)))
+    index = Index({status.source: ("db",)}, (), {})
+    verdict = judge(goal, instance_of(index=index, secrets={"db": status}))["db"]
+    assert (verdict.result, verdict.to_do) == (Result.DONE, "")

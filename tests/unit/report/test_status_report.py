@@ -47,6 +47,11 @@ def test_a_narrow_terminal_loses_columns_and_no_part_of_a_name() -> None:
     assert lines(scenes.failed(), 0)[0].split() == wide[0].split()
 
 
+@pytest.mark.parametrize("scene", [scenes.fine, scenes.rolling, scenes.with_overdue, scenes.sealed])
+def test_status_fits_in_80_columns(scene) -> None:
+    assert max(map(len, lines(scene(), 80))) <= 80
+
+
 def test_a_table_that_cannot_fit_is_left_whole() -> None:
     """Otherwise names would be cut first; the terminal wraps the lines instead."""
     for width, wide in ((80, True), (50, False)):
