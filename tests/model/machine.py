@@ -412,9 +412,10 @@ class Machine(Promises):
         self.swarm.sick.discard(name)
         self.swarm.unplaced.discard(name)
         self.swarm.imageless.discard(name)
-        self.swarm.edit(
-            self.ids[name], lambda spec: spec["UpdateConfig"].update(FailureAction="rollback")
-        )
+        with contextlib.suppress(SwarmRefused):  # after a clean-up, it may name a removed secret
+            self.swarm.edit(
+                self.ids[name], lambda spec: spec["UpdateConfig"].update(FailureAction="rollback")
+            )
         self.time_passes(8)
         self.swarm.imageless.add(name)
         self.rotate("db" if "db" in NAMES[name] else "key", "good")
