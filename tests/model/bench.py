@@ -16,6 +16,7 @@ from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.world import World
 from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import labels_by_service
 from bridge.observe.swarm.read import look_at_swarm
@@ -330,7 +331,7 @@ class Bench:
         return new_ids
 
     def nothing_is_kept_of_services_that_are_gone(self) -> None:
-        """Check the raw labels: only a failure outlives its service, until a version is good."""
+        """Check the raw labels: a failure alone outlives its service, until a new value is good."""
         alive = {raw["ID"] for raw in self.swarm.services()}
         for raw in self.swarm.secrets():
             labels = raw["Spec"]["Labels"]
@@ -340,7 +341,11 @@ class Bench:
                 assert Quarantine.read(labels[aside_label(gone)]).by in (By.FAILURE, By.SUSPECT)
                 version = self.look().mirror_by_id[raw["ID"]]
                 own = self.look().mirrors_of(version.instance, version.secret)
-                assert not any(other.good and other.order > version.order for other in own), raw
+                newer = (other for other in own if other.good and other.order > version.order)
+                assert all(self._files_of(other) == self._files_of(version) for other in newer), raw
+
+    def _files_of(self, version: SecretVersion) -> dict[str, str]:
+        return {name: self.swarm.value(file.id) for name, file in version.files.items()}
 
     def trouble_in(self, after: int, done: bool, error: BaseException) -> None:
         """Inject an error into a write to the swarm."""
