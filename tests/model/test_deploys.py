@@ -9,6 +9,7 @@ import pytest
 from bridge.model.stored.marks import By
 from bridge.model.versions.labels import ALIAS_OF
 from tests.model.leased import LEASED
+from tests.model.promises import held_by, ids
 from tests.model.runs import in_batches, run, run_batch, step
 from tests.model.stack import LONGEST_ROTATION, Stack
 from tests.model.test_files import Files
@@ -64,6 +65,33 @@ class KvStack(Stack):
             and all(version.shape == configured.content.shape for version in versions)
             and any(not (version.asides or version.declared_unused) for version in versions)
         )
+
+    def left_behind(self):
+        return [pair for pair in super().left_behind() if not self.runs_the_current_value(*pair)]
+
+    def runs_the_current_value(self, service, secret):
+        """A deploy that stops halfway leaves tasks on both an alias and its version."""
+        self.ledger.update()
+        raw = self.swarm.service(self.ids[service])
+        in_spec = self.ledger.values_of(ids(raw["Spec"]))
+        tasks = self.running(raw["ID"])
+        return (
+            any(self.current_value(secret) == value.text for value in in_spec)
+            and len(tasks) >= replicas_of(raw)
+            and all(self.ledger.values_of(held_by(task)) == in_spec for task in tasks)
+        )
+
+    def left_without_cause(self):
+        return [pair for pair in super().left_without_cause() if not self.deploy_is_paused(*pair)]
+
+    def deploy_is_paused(self, service, secret):
+        """I5: Swarm has paused a deploy of the newest version, so there is nothing to send."""
+        raw = self.swarm.service(self.ids[service])
+        if raw.get("UpdateStatus", {}).get("State") != "paused":
+            return False
+        newest = {version.id for version in self.look().mirrors_of("default", secret)[:1]}
+        named_aliases = ids(raw["Spec"]) & {alias["ID"] for alias in self.aliases().values()}
+        return bool(newest & self.version_ids(named_aliases))
 
     def teardown(self):
         super().teardown()

@@ -396,3 +396,19 @@ def test_a_rollback_to_a_removed_secret_is_no_instruction():
     model.secrets_are_cleaned_up(stopped=False)
     model.rolled_back_by_hand(name="b")
     model.teardown()
+
+
+def test_a_deploy_that_swarm_has_paused_is_not_synced():
+    """I5, I16: the spec has the newest version, so only another deploy or version can end it."""
+    model = FileDeploys()
+    settings = {"in_flight": 1, "everybody": True, "lags": False, "keep": 1, "skips": True}
+    model.begin(actions=("rollback", "pause", "continue"), replicas=(2, 1, 3), **settings)
+    model.cannot_be_started(name="b", image=True)
+    model.deployed_again(name="b", replicas=3, away=8, same=False)
+    model.deployed()
+    model.time_passes(times=8)
+    model.all_can_be_started()
+    model.time_passes(times=20)
+    assert model.deploy_is_paused("b", "db")
+    assert not model.is_reported_synced("db")
+    model.teardown()
