@@ -86,6 +86,10 @@ def test_wait_imports_nothing_that_reads_a_configuration() -> None:
     assert modules & {"bridge.config", "bridge.sources.kind", "yaml", "docker"} == set()
 
 
+def test_wait_imports_nothing_that_derives_a_status() -> None:
+    assert _modules_of("wait", "secret/db") & {"bridge.decide", "rich"} == set()
+
+
 def test_plan_imports_the_sdks(config: str) -> None:
     assert imported_by("-c", config, "plan") >= _SDKS
 

@@ -26,9 +26,8 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Family, Owner, Reason, State
 from bridge.model.versions.source import Source
 from bridge.report.next_step import only_affected, with_deadline
+from bridge.report.vault_status.explanation import OPERATORS
 from bridge.sources.pki.source import PkiRole
-
-OPERATORS = "for the swarm's operators"
 
 _PIPELINE = "run the pipeline again"
 _OTHERS = {

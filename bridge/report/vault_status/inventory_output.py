@@ -18,6 +18,7 @@ from bridge.model.swarm.view import grouped
 from bridge.model.text.times import known_moment, largest_unit, timestamp
 from bridge.report.terminal.rows import FAILED, HELD, ROLLING, few, print_table, print_words
 from bridge.report.vault_status.documents import Row
+from bridge.report.vault_status.explanation import explained
 from bridge.report.vault_status.inventory import (
     ABSENT,
     RUNNING,
@@ -27,7 +28,6 @@ from bridge.report.vault_status.inventory import (
     exit_code,
     rows_of,
 )
-from bridge.report.vault_status.wording import explained
 
 COLUMNS = ("instance", *(field.name for field in fields(Row)))
 """The columns of CSV, and the keys of a secret in JSON."""

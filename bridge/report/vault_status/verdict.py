@@ -16,7 +16,6 @@ from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_AWAY, Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import largest_unit, moment
-from bridge.report.vault_status.advice import OPERATORS
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -27,7 +26,7 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
 )
-from bridge.report.vault_status.wording import explained, with_cause
+from bridge.report.vault_status.explanation import OPERATORS, explained, with_cause
 from bridge.sources.kv.source import KvPrefix
 
 LEEWAY = 15.0

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
-from bridge.model.text.engine_phrases import in_plain_words
 from bridge.report.terminal.rows import few
-from bridge.report.vault_status.advice import OPERATORS
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
+from bridge.report.vault_status.explanation import OPERATORS
+from bridge.report.vault_status.explanation import (
+    with_cause as with_cause,  # noqa: PLC0414 - released here
+)
 from bridge.report.vault_status.obstacles import Obstacle, of_hand_made, of_hand_made_aliases
 
 _FORMER = {
@@ -21,9 +22,6 @@ _FORMER = {
     "unchanged": "; its value is the same as before",
     "unused": "; the former value is unused",
 }
-_OLDER_FAILURE = re.compile(
-    r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. It is back on \S+\.", re.DOTALL
-)
 MAX_OBSTACLES = 5
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -107,21 +105,6 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
     if behind and status.vault_version:
         return f"not by {few(behind)}"
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
-
-
-def explained(summary: str, message: str, state: str) -> str:
-    """Return a summary, followed by the bridge's message: a cause, or a rollout's progress."""
-    if not message:
-        return summary
-    message = in_plain_words(message)  # an older bridge may have written it
-    return f"{summary} ({message})" if state == State.ROLLING else f"{summary}. Cause: {message}"
-
-
-def with_cause(summary: str, message: str, state: str) -> str:
-    """Like ``explained``, for the document of an older bridge, which has no ``error``."""
-    failed = _OLDER_FAILURE.fullmatch(in_plain_words(message))
-    repeats_summary = failed and summary.startswith(failed["outcome"])
-    return explained(summary, failed["cause"] if failed and repeats_summary else message, state)
 
 
 def warnings(condition: Condition) -> str:

@@ -1,0 +1,32 @@
+"""Joins the texts of a status document for its reader.
+
+``wait`` imports this module, so it must not import the code that derives a status.
+"""
+
+from __future__ import annotations
+
+import re
+
+from bridge.model.reasons import State
+from bridge.model.text.engine_phrases import in_plain_words
+
+OPERATORS = "for the swarm's operators"
+
+_OLDER_FAILURE = re.compile(
+    r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. It is back on \S+\.", re.DOTALL
+)
+
+
+def explained(summary: str, message: str, state: str) -> str:
+    """Return a summary, followed by the bridge's message: a cause, or a rollout's progress."""
+    if not message:
+        return summary
+    message = in_plain_words(message)  # an older bridge may have written it
+    return f"{summary} ({message})" if state == State.ROLLING else f"{summary}. Cause: {message}"
+
+
+def with_cause(summary: str, message: str, state: str) -> str:
+    """Like ``explained``, for the document of an older bridge, which has no ``error``."""
+    failed = _OLDER_FAILURE.fullmatch(in_plain_words(message))
+    repeats_summary = failed and summary.startswith(failed["outcome"])
+    return explained(summary, failed["cause"] if failed and repeats_summary else message, state)
