@@ -77,6 +77,9 @@ LONGEST = 10.0
 MIRRORING = 2.0
 """Seconds for which one plan mirrors versions. The others follow in the next cycle."""
 
+MIRRORING_WHILE_QUEUED = 0.25
+"""Replaces ``MIRRORING`` while services wait for a turn: each rollout takes several cycles."""
+
 COPYING = 1.0
 """Seconds for which one cycle updates the copies of labels. The others follow in the next."""
 
@@ -123,6 +126,7 @@ class Applier:
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._written: set[int] = set()
+        self._mirroring = MIRRORING
         self._mirrors_until: float | None = None
         self._copy_again: dict[str, float] = {}
         self._remover = Remover(swarm, instance=instance, look=look, clock=clock)
@@ -184,6 +188,8 @@ class Applier:
             yield self._attempt(action, finish)
         self._remover.end_batch()
         self._batches, self._written = _records_by_secret(chains), set()
+        has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
+        self._mirroring = MIRRORING_WHILE_QUEUED if has_queue else MIRRORING
         self._mirrors_until = None
         for chain in sorted(chains, key=_turn_of):
             if self._clock() >= deadline:
@@ -213,7 +219,7 @@ class Applier:
     def _has_time_to_mirror(self) -> bool:
         """Return whether this plan may mirror another version; the first call starts the time."""
         if self._mirrors_until is None:
-            self._mirrors_until = self._clock() + MIRRORING
+            self._mirrors_until = self._clock() + self._mirroring
         return self._clock() < self._mirrors_until
 
     def _attempt(self, action: Action, operation: Callable[[], Outcome]) -> Outcome:

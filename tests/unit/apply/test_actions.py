@@ -12,6 +12,7 @@ from bridge.apply.removal import BATCH, FRESH
 from bridge.errors import NotGranted, SwarmRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import CreateSecret, RemoveSecret
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
@@ -174,3 +175,38 @@ def test_content_that_the_engine_refuses_is_not_tried_again(denied: bool) -> Non
         assert outcome.verdict
         assert outcome.verdict.reason == Reason.SWARM_REFUSED
         assert outcome.verdict.identity == identity(2)
+
+
+@pytest.mark.parametrize(("has_queue", "mirrored"), [(False, 4), (True, 1)])
+def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, mirrored) -> None:
+    scene = _Scene(0)
+
+    def read_slowly(_source, version):
+        scene.clock.now += 0.5
+        return {"data": {"password": "x"}, "metadata": {"created_time": identity(version).created}}
+
+    applier = Applier(
+        cast("Vault", SimpleNamespace(kv=SimpleNamespace(read_version=read_slowly))),
+        cast("Swarm", scene.fake),
+        instance="default",
+        look=scene.read,
+        fence=lambda: True,
+        clock=scene.clock,
+    )
+    creations = [
+        CreateSecret(
+            secret=name,
+            identity=identity(1),
+            content=wanted(name).content,
+            docker_name=f"{name}_v1",
+            labels=labels_of("default", name, identity(1)),
+            reason=Reason.NEW_VERSION,
+            why="new",
+        )
+        for name in "abcdef"
+    ]
+    waiting = Hold(secret="db", service="api", reason=Reason.WAITING_FOR_TURN, message="")
+    holds = (waiting,) if has_queue else ()
+    plan = Plan(chains=tuple((each,) for each in creations), holds=holds, conditions=())
+    applier.apply(plan, lambda: False)
+    assert len(scene.fake.secrets()) == mirrored
