@@ -29,10 +29,13 @@ class Changes:
         self._deletion_times: dict[Source, list[float]] = {}
 
     def follow(self, resolved: Desired, world: World, plan: Plan, also: set[Key]) -> Group | None:
-        """Return the objects that are linked to a change since the last call; None for all.
+        """Return the objects that a change since the last call touches; None for all.
+
+        A status rests only on its secret's own services. So a change of one service touches a
+        secret that many services share, but not the other secrets of those.
 
         Args:
-            also: Further keys that count as changed.
+            also: Keys of further secrets whose own status has changed.
         """
         # The status uses neither the memory nor the clock: only the views' own times.
         after = Context(resolved, world, _NO_MEMORY, 0.0)
@@ -43,11 +46,16 @@ class Changes:
         if latest is None or changes_everything(latest[0], after):
             return None
         before, former_plan = latest
-        keys.update(also, changed_inputs(before, after), _changed_in_plan(former_plan, plan))
+        keys.update(changed_inputs(before, after), _changed_in_plan(former_plan, plan))
         keys.update(self._deleted_between(before.vault.as_of, world.vault.as_of))
         if world.swarm.as_of != before.swarm.as_of:
             keys.update(_judged_by_age(world, plan, min(before.swarm.as_of, world.swarm.as_of)))
-        return self._links.group_of(keys)
+        touched = self._links.group_of(keys, at_rest=lambda _: True)
+        return touched | Group(frozenset((*also, *_changed_conditions(former_plan, plan))))
+
+    def basis_of(self, touched: Group) -> Group:
+        """Return all objects from which the status of the touched secrets is derived."""
+        return self._links.group_of(touched.keys | touched.shared)
 
     def _note_deletion_times(self, before: VaultView | None, after: VaultView) -> None:
         former = before.paths if before else {}
@@ -68,10 +76,13 @@ class Changes:
                 yield source
 
 
-def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
+def _changed_conditions(before: Plan, after: Plan) -> Iterator[Key]:
     if before.conditions != after.conditions:
         by_name = ({c.name: c for c in plan.conditions} for plan in (before, after))
         yield from map(secret_key, changed_keys(*by_name))
+
+
+def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
     yield from map(service_key, changed_keys(before.rollouts, after.rollouts))
     yield from before.unconfirmed ^ after.unconfirmed
 

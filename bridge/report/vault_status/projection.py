@@ -173,9 +173,11 @@ class Projector:
         names = group.secrets
         for name in names:
             self._entries.pop(name, None)
-        part = replace(desired, secrets=tuple(s for s in desired.secrets if s.name in names))
+        basis = self._changes.basis_of(group)
+        linked = basis.secrets
+        part = replace(desired, secrets=tuple(s for s in desired.secrets if s.name in linked))
         conditions = [condition for condition in plan.conditions if condition.name in names]
-        world = replace(world, swarm=group.view_of(world.swarm))
+        world = replace(world, swarm=basis.view_of(world.swarm))
         self._entries.update(_entries(part, world, plan, conditions, requests))
 
 

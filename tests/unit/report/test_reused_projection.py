@@ -222,3 +222,24 @@ def test_only_what_a_change_touches_is_projected_again():
     second = projector.project(DESIRED, world, plan_of(DESIRED, world))
     assert second.documents["secrets/db"] != first.documents["secrets/db"]
     assert second.documents["secrets/other"] is first.documents["secrets/other"]
+
+
+def test_a_shared_secret_does_not_make_the_status_of_other_services_again():
+    names = ("a", "b", "c")
+    paths = {name: KvPath("", "secret", name) for name in (*names, "ca")}
+    own = [wanted(name, f"web_{name}", path=paths[name]) for name in names]
+    shared = wanted("ca", *(f"web_{name}" for name in names), path=paths["ca"])
+    desired = desired_of(secrets=[*own, shared])
+    secrets = [secret_of(1, name=name, path=path, labels=BAKED) for name, path in paths.items()]
+    services = [service_of(f"web_{name}", f"{name}_v1", "ca_v1") for name in names]
+    world = world_of(dict.fromkeys(paths.values(), document(1)), secrets, services)
+    projector = Projector()
+    first = projector.project(desired, world, plan_of(desired, world))
+
+    others = tuple(task for task in world.swarm.tasks if task.service_id != services[0].id)
+    world = swarm_with(tasks=others)(world)
+    plan = plan_of(desired, world)
+    second = projector.project(desired, world, plan)
+    assert second == project(desired, world, plan)
+    assert second.documents["secrets/ca"] != first.documents["secrets/ca"]
+    assert second.documents["secrets/b"] is first.documents["secrets/b"]
