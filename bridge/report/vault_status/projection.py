@@ -173,12 +173,15 @@ class Projector:
         names = group.secrets
         for name in names:
             self._entries.pop(name, None)
-        basis = self._changes.basis_of(group)
-        linked = basis.secrets
-        part = replace(desired, secrets=tuple(s for s in desired.secrets if s.name in linked))
         conditions = [condition for condition in plan.conditions if condition.name in names]
-        world = replace(world, swarm=basis.view_of(world.swarm))
-        self._entries.update(_entries(part, world, plan, conditions, requests))
+        # A shared secret links most of the swarm, so selecting a part would save nothing.
+        if not group.shared_secrets:
+            basis = self._changes.basis_of(group)
+            linked = basis.secrets
+            secrets = tuple(secret for secret in desired.secrets if secret.name in linked)
+            desired = replace(desired, secrets=secrets)
+            world = replace(world, swarm=basis.view_of(world.swarm))
+        self._entries.update(_entries(desired, world, plan, conditions, requests))
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
