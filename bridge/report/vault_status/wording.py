@@ -12,6 +12,9 @@ from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - 
 from bridge.report.vault_status.documents import SecretStatus
 from bridge.report.vault_status.explanation import OPERATORS
 from bridge.report.vault_status.explanation import (
+    explained as explained,  # noqa: PLC0414 - released here
+)
+from bridge.report.vault_status.explanation import (
     with_cause as with_cause,  # noqa: PLC0414 - released here
 )
 from bridge.report.vault_status.obstacles import Obstacle, of_hand_made, of_hand_made_aliases
