@@ -306,6 +306,10 @@ class Bench:
         """Let a second pass."""
         self.swarm.tick()
 
+    def edit_service(self, service_id, change) -> None:
+        """Update a service as an operator does."""
+        self.swarm.edit(service_id, change)
+
     def deploy_again(
         self, ids: Iterable[str], replicas: int, away: int, *, same: bool
     ) -> list[str]:

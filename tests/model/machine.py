@@ -344,7 +344,7 @@ class Machine(Promises):
             else:
                 spec["TaskTemplate"]["ContainerSpec"]["Env"] = [f"E={self.values}"]
 
-        self.swarm.edit(self.ids[name], change)
+        self.edit_service(self.ids[name], change)
 
     @step(
         name=list(NAMES),
@@ -412,10 +412,9 @@ class Machine(Promises):
         self.swarm.sick.discard(name)
         self.swarm.unplaced.discard(name)
         self.swarm.imageless.discard(name)
-        with contextlib.suppress(SwarmRefused):  # after a clean-up, it may name a removed secret
-            self.swarm.edit(
-                self.ids[name], lambda spec: spec["UpdateConfig"].update(FailureAction="rollback")
-            )
+        self.edit_service(
+            self.ids[name], lambda spec: spec["UpdateConfig"].update(FailureAction="rollback")
+        )
         self.time_passes(8)
         self.swarm.imageless.add(name)
         self.rotate("db" if "db" in NAMES[name] else "key", "good")

@@ -43,10 +43,10 @@ class CleanUps(Stack):
             assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
         self.operator.resume("", "")
 
-    def edited(self, *args, **kwargs):
+    def edit_service(self, service_id, change):
         """The engine refuses any update of a spec that names a removed Docker secret."""
         with suppress(SwarmRefused):
-            super().edited(*args, **kwargs)
+            super().edit_service(service_id, change)
 
     def a_cycle_has_ended(self):
         super().a_cycle_has_ended()
