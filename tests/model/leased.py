@@ -494,7 +494,7 @@ class LeasedMachine(Promises):
         def change(spec: Json) -> None:
             spec["Mode"]["Replicated"]["Replicas"] = count
 
-        self.swarm.edit(self.ids[name], change)
+        self.edit_service(self.ids[name], change)
 
     @step(name=list(SERVICES))
     def falls_ill(self, name: str) -> None:
