@@ -237,7 +237,7 @@ def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
         yield Do.RESUME
-    if not target.secret.leased or swarm.wish_to(Do.ROTATE, name):
+    if not target.secret.leased or target.on_trial or swarm.wish_to(Do.ROTATE, name):
         yield Do.ROTATE
     if cannot_resync(target.secret):
         yield Do.RESYNC

@@ -412,3 +412,28 @@ def test_a_deploy_that_swarm_has_paused_is_not_synced():
     assert model.deploy_is_paused("b", "db")
     assert not model.is_reported_synced("db")
     model.teardown()
+
+
+def test_no_rotation_is_advised_while_a_newer_credential_is_rolled_out():
+    model = LeasedAdvised()
+    model.begin(
+        actions=("pause", "rollback"),
+        replicas=(1, 1),
+        in_flight=1,
+        everybody=True,
+        lags=False,
+        default=20.0,
+        longest=200.0,
+        every=None,
+        verified=False,
+        kind="dynamic",
+        crashes=True,
+    )
+    model.a_long_time_passes(times=90)
+    model.falls_ill(name="a")
+    model.rolled_back_by_hand(name="b")
+    model.rolled_back_by_hand(name="b")
+    model.a_whole_rotation(name="db", kind="late", how="first")
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(times=6, choice=9)
+    model.teardown()

@@ -84,6 +84,8 @@ def with_mint(
         in_turn: Has no effect: no secret waits for another (I8).
     """
     del in_turn
+    if _is_on_trial(target, generations, context):
+        target = replace(target, on_trial=True)
     if target.hold:
         return target
     if any(g.stage in (Stage.UNKNOWN, Stage.DOUBTFUL) for g in generations):
@@ -96,6 +98,15 @@ def with_mint(
         return replace(target, hold=answer)
     reason, why = answer
     return _with_new_generation(target, generations, reason, why, context)
+
+
+def _is_on_trial(target: Target, generations: Sequence[Generation], context: Context) -> bool:
+    if not generations or not _may_be_used(generations[0]):
+        return False
+    newest = generations[0].mirror
+    if newest.good or newest.quarantined:
+        return False
+    return due_of(target, generations, context).open
 
 
 def _decide(target: Target, generations: Sequence[Generation], context: Context) -> Answer:

@@ -62,6 +62,7 @@ class Target:
         urgent: The reasons why services must leave generations now, by id.
         create: The action that creates the next version; None if none is due.
         hold: The reason why Vault's current version is not the target.
+        on_trial: Whether a request for a new generation would wait for the rollout of the newest.
         unread: Whether an unreadable Docker secret may be a version of this secret. No service is
             updated then.
         not_remade: The reason why an operator's ``resync`` does not recreate the current version.
@@ -81,6 +82,7 @@ class Target:
     urgent: Mapping[str, str] = field(default_factory=dict)
     create: CreateSecret | MintGeneration | None = None
     hold: Hold | None = None
+    on_trial: bool = False
     unread: bool = False
     not_remade: Hold | None = None
 
