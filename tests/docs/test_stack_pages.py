@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 import signal
+import subprocess
 import tempfile
 from contextlib import ExitStack, closing, contextmanager
 from functools import cached_property
@@ -128,9 +129,20 @@ class Site:
         status = json.loads(self.sh("vault-bridge status --vault --json 2>/dev/null"))
         assert status["credential"] == {"ends": None}
 
+    def log_of(self, service):
+        """Read each container: `docker service logs` sometimes never ends (moby/moby#38640)."""
+        label = f"label=com.docker.swarm.service.name={service}"
+        output = ""
+        for engine in map(self.nodes.engine, self.nodes.names):
+            for container in docker(engine, "ps", "--all", "--quiet", "--filter", label).split():
+                command = ["docker", "--host", engine.host, "logs", container]
+                # Swarm may have removed the container of a former task since the listing.
+                result = subprocess.run(command, capture_output=True, text=True, check=False)
+                output += result.stdout + result.stderr
+        return output
+
     def guards_log(self, event):
-        output = self.sh("docker service logs --raw bridge_proxy 2>&1")
-        return [line for line in log_lines(output) if line["event"] == event]
+        return [line for line in log_lines(self.log_of("bridge_proxy")) if line["event"] == event]
 
     def refusals(self):
         return [line["rule"] for line in self.guards_log("guard_refused")]
@@ -336,7 +348,7 @@ class Site:
     def roll_back(self):
         self.sh(script_of(STACK, "Run commands"))
         assert self.swarm.read("shop_api", "db_password") == ["first"] * 2
-        self.sh("docker service logs --raw bridge_bridge > log.jsonl 2>&1")
+        (self.manager.home / "log.jsonl").write_text(self.log_of("bridge_bridge"))
         assert "ops@m1 (declared)" in self.sh("vault-bridge evidence log.jsonl")
 
     def update_image(self):
