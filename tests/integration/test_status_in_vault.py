@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 from contextlib import closing
 
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from tests.docs.pages import bash, instead, script_of, tools
 from tests.support.lab import Lab
 from tests.support.leases import ASKS
-from tests.support.processes import eventually
+from tests.support.processes import PATIENCE, eventually
 from tests.support.swarm import SLEEP
 
 PAGE = "docs/how-to/rotate-from-vault.md"
@@ -44,8 +45,16 @@ def start(lab, mount, *, trigger=True, command=PICKY):
 
 def wait(lab, *flags, code=0, path="key"):
     arguments = ("wait", f"{lab.mount}/{path}", "-c", "/nonexistent", "--timeout", "100s", *flags)
-    result = lab.run(*arguments, code=code, VAULT_ADDR=lab.vault.address, VAULT_TOKEN="")
-    return result.stderr + result.stdout
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        result = lab.run(*arguments, code=None, VAULT_ADDR=lab.vault.address, VAULT_TOKEN="")
+        output = result.stderr + result.stdout
+        # On a busy machine, a timeout of seconds may pass before the bridge has answered at all.
+        is_too_early = result.returncode == 4 and "has not answered yet" in result.stdout
+        if not (code == 3 and is_too_early) or time.monotonic() > deadline:
+            break
+    assert code is None or result.returncode == code, (result.returncode, output)
+    return output
 
 
 def stored(lab, key="key"):
