@@ -437,3 +437,29 @@ def test_no_rotation_is_advised_while_a_newer_credential_is_rolled_out():
     model.somebody_asks_for_a_rotation()
     model.time_passes(times=6, choice=9)
     model.teardown()
+
+
+def test_a_late_crash_is_seen_after_the_former_version_is_pruned():
+    """I16: after a deploy, the previous spec no longer shows the rotation either."""
+    model = FileDeploys()
+    model.begin(
+        actions=("rollback", "pause", "pause"),
+        replicas=(1, 1, 0),
+        in_flight=1,
+        everybody=False,
+        lags=True,
+        keep=1,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+        skips=True,
+        apart=True,
+    )
+    model.restarted()
+    model.time_passes(times=3)
+    model.deployed_in_a_loop(every=15)
+    model.rolled_back_to(name="key", back=2)
+    model.time_passes(times=3)
+    model.gone(path="key", again=True)
+    model.withdrawn_while_held(path="key", hold="approval", destroy=False, undelete=True)
+    model.a_late_crash(path="db", after=3, seconds=14)
+    model.teardown()

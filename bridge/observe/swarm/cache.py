@@ -302,7 +302,9 @@ def rotated_lately(view: SwarmView, instance: str) -> frozenset[str]:
             continue
         if version.good and view.as_of - moment(version.good) >= LATELY:
             continue
+        # The former version may have been pruned already.
         has_former = len(view.mirrors_of(instance, version.secret)) > 1
+        has_former |= version.since is not None and version.since.rotated
         for service in view.services_by_secret.get(version.id, ()):
             replaced_a_file = not (service.previous or frozenset()) <= service.secret_ids
             if service.desired_tasks and not service.reruns and (has_former or replaced_a_file):
