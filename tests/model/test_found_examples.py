@@ -463,3 +463,33 @@ def test_a_late_crash_is_seen_after_the_former_version_is_pruned():
     model.withdrawn_while_held(path="key", hold="approval", destroy=False, undelete=True)
     model.a_late_crash(path="db", after=3, seconds=14)
     model.teardown()
+
+
+def test_a_damped_rollback_from_a_dead_credential_is_planned():
+    model = LeasedAdvised()
+    model.begin(
+        actions=("rollback", "pause"),
+        replicas=(3, 3),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=90.0,
+        verified=True,
+        kind="dynamic",
+        crashes=False,
+    )
+    model.time_passes(times=4, choice=7)
+    model.time_passes(times=7, choice=4)
+    model.killed(after=1, done=False)
+    model.deployed_again(name="b", replicas=1, away=8, same=False)
+    model.a_long_time_passes(times=50)
+    model.all_are_cured()
+    model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=0, standby=False)
+    model.time_passes(times=1, choice=2)
+    model.no_longer_passes(name="b")
+    model.somebody_revokes(name="db", back=0, custody=True)
+    model.time_passes(times=3, choice=8)
+    model.ill_during_a_rotation(name="a", seconds=25)
+    model.teardown()

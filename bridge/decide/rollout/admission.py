@@ -311,7 +311,7 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
 
     if binding.has_ended:
         # Replacements that took turns would each fail for the other dead credential (I17).
-        until = _last_damping_in_lockout(case.rollout)
+        until = max(until, _last_damping_in_lockout(case.rollout))
     if now >= until:
         return None
     visible_at = context.rolled_at[service.id] + UNSEEN
@@ -329,7 +329,7 @@ def _damped(case: _Case, binding: Binding) -> Hold | None:
 def _last_damping_in_lockout(rollout: ServiceRollout) -> float:
     """Return when the replacements of all of a service's dead credentials may be sent."""
     dead = (binding for binding in rollout.bindings.values() if binding.has_ended)
-    return max(_damped_until(binding, rollout.context) or 0.0 for binding in dead)
+    return max((_damped_until(binding, rollout.context) or 0.0 for binding in dead), default=0.0)
 
 
 def _damped_until(binding: Binding, context: Context) -> float | None:
