@@ -493,3 +493,36 @@ def test_a_damped_rollback_from_a_dead_credential_is_planned():
     model.time_passes(times=3, choice=8)
     model.ill_during_a_rotation(name="a", seconds=25)
     model.teardown()
+
+
+def test_a_suspect_is_tried_alone_although_a_deploy_sent_it_back_to_the_alias():
+    """The try waited for the switch, and the switch for the try."""
+    model = KindDeploys()
+    model.begin(
+        form="worker",
+        scales=True,
+        declared=True,
+        action="pause",
+        replicas=(1, 1, 1),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        waves=(("b",),),
+    )
+    model.the_engine_restarts(after=4, unseen=0)
+    model.time_passes(times=7)
+    model.rotate(path="key", kind="poison")
+    model.a_is_deployed()
+    model.deleted(path="key", back=0)
+    model.a_whole_rotation(path="key", kind="first")
+    model.a_node_is_drained(node="n3")
+    model.all_are_cured()
+    model.falls_ill(name="c")
+    model.rolled_back_to(name="key", back=1)
+    model.events_are_lost(seconds=1)
+    model.labelled(name="b")
+    model.a_server_exits_with_0(seconds=15)
+    model.time_passes(times=6)
+    model.a_is_deployed()
+    model.an_answer_is_lost(after=1, done=False)
+    model.teardown()

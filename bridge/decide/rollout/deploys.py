@@ -65,6 +65,8 @@ def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
     wanted = binding.wanted
     if wanted is None or binding.cannot_wait or binding.leaked or not _is_ready(rollout, name):
         return False
+    if binding.alone:
+        return False  # all others wait for this try, and the switch waits for them
     if wanted == aliases.due:
         return not aliases.lacking
     if lacks_only_a_whole_run(rollout.service, wanted, rollout.context):
