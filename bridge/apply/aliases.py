@@ -24,7 +24,7 @@ from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
 _FORMER_ALIASES = 200
-"""Most removed aliases that a version records; only repeated rollbacks give it several."""
+"""Most aliases that a version records; only repeated rollbacks give it several."""
 
 _DEPLOYED = "a deploy has named the alias in the meantime"
 
@@ -101,16 +101,20 @@ class Switcher:
             if not self._replace_previous_spec(service_id, action):
                 return Outcome(action, Result.MOVED, _DEPLOYED)
         for alias in action.removes:
-            self._record_former_alias(alias)
+            if alias.version_id and not alias.is_a_version:  # an older bridge may have made it
+                self._record_aliases(alias.version_id, {alias.id: alias.file})
+        driver = (spec.get("Templating") or {}).get("Name") or ""
         try:
             with self._grace():
-                self._replace(action, data, (spec.get("Templating") or {}).get("Name") or "")
+                files_by_alias = self._replace(action, data, driver)
         except NameTaken:
             return Outcome(action, Result.MOVED, "somebody has taken the name in the meantime")
         except SwarmRefused as error:
             if "is in use" not in error.message:
                 raise
             return Outcome(action, Result.MOVED, _DEPLOYED)
+        # A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
+        self._record_aliases(action.version.id, files_by_alias)
         return Outcome(action, Result.DONE)
 
     def _confirmed_value(self, action: SwitchAlias) -> Data | None:
@@ -163,18 +167,22 @@ class Switcher:
             self._swarm.update_service(service_id, raw["Version"]["Index"], spec)
         return True
 
-    def _record_former_alias(self, alias: Alias) -> None:
-        """Record an alias on its version, so that tasks holding it still count for the version."""
-        if alias.version_id is None or alias.is_a_version:
-            return
+    def _record_aliases(self, version_id: str, files_by_alias: Mapping[str, str]) -> None:
+        """Record aliases on their version, so that tasks with a removed one still count for it."""
         with suppress(NotFound):
-            labels = self._swarm.secret(alias.version_id)["Spec"].get("Labels") or {}
-            former = {**read_former_aliases(labels.get(ALIASED, "")), alias.id: alias.file}
-            newest = dict(list(former.items())[-_FORMER_ALIASES:])
-            write_labels(self._swarm, alias.version_id, {ALIASED: json.dumps(newest)})
+            labels = self._swarm.secret(version_id)["Spec"].get("Labels") or {}
+            recorded = read_former_aliases(labels.get(ALIASED, ""))
+            if files_by_alias.keys() <= recorded.keys():
+                return
+            newest = dict([*recorded.items(), *files_by_alias.items()][-_FORMER_ALIASES:])
+            write_labels(self._swarm, version_id, {ALIASED: json.dumps(newest)})
 
-    def _replace(self, action: SwitchAlias, data: Data, driver: str) -> None:
-        """Remove all aliases before creating any, so that no deploy gets files of two versions."""
+    def _replace(self, action: SwitchAlias, data: Data, driver: str) -> dict[str, str]:
+        """Remove all aliases before creating any, so that no deploy gets files of two versions.
+
+        Returns:
+            The file of each alias that the version has got, by the alias's id.
+        """
         version = action.version
         copies = self._copies.for_alias_of(version)
         others = self._copies.labels_of_others(version.secret)
@@ -185,10 +193,13 @@ class Switcher:
         for alias in action.relabels:
             own_copy = {label: copies[label] for label in copies.keys() & {COPY + version.id}}
             write_labels(self._swarm, alias.id, {ALIAS_OF: version.id, **own_copy})
+        files_by_alias = {alias.id: alias.file for alias in action.relabels}
         for file, name in action.creates:
             labels = alias_labels(version.instance, version.secret, file, version.id)
             labels |= copies | others.get(name, {})
-            self._swarm.create_secret(name, data[file], labels, driver)
+            alias_id = self._swarm.create_secret(name, data[file], labels, driver)
+            files_by_alias[alias_id] = file
+        return files_by_alias
 
 
 def _refers_to_any(spec: Mapping[str, Any], aliases: Collection[Alias]) -> bool:

@@ -9,7 +9,6 @@ from datetime import datetime
 
 import pytest
 
-from bridge.model.versions.labels import ALIASED
 from tests.support.deploy_loop import Deployer
 from tests.support.engines import engine_of
 from tests.support.lab import ROOT, Lab
@@ -19,7 +18,9 @@ from tests.support.proxy import Cut, Phase
 from tests.support.swarm import IMAGE, PrivateSwarm
 
 SERVICES = ("shop_a", "shop_b", "shop_c")
-CALLS = ("previous spec replaced", "alias recorded", "alias removed", "alias created")
+CALLS = ("previous spec replaced", "alias removed", "alias created")
+"""The calls of a switch that leave it unfinished. The last one records the new alias."""
+
 ROTATION = 600.0
 """Timeout of one rotation, in seconds."""
 
@@ -101,7 +102,6 @@ class Shop:
         labels = [swarm.service(self.lab.name(item))["Spec"]["Labels"] for item in SERVICES]
         evidence = (
             alias in json.dumps(labels),
-            any(alias in item["Spec"]["Labels"].get(ALIASED, "") for item in secrets.values()),
             present is None,
             present not in (None, alias),
         )

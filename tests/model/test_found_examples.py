@@ -526,3 +526,29 @@ def test_a_suspect_is_tried_alone_although_a_deploy_sent_it_back_to_the_alias():
     model.a_is_deployed()
     model.an_answer_is_lost(after=1, done=False)
     model.teardown()
+
+
+def test_a_lost_task_with_an_alias_that_a_clean_up_removed_keeps_its_value_in_use():
+    model = TidyDeploys()
+    model.begin(
+        actions=("continue", "continue", "continue"),
+        replicas=(1, 2, 2),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        keep=2,
+        waves=(),
+        verified=True,
+    )
+    model.rotate(path="key", kind="good")
+    model.cannot_be_started(name="c", image=True)
+    model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
+    model.rotate(path="key", kind="good")
+    model.a_node_dies(node="n2")
+    model.away(times=3)
+    model.a_stale_look()
+    model.cannot_be_started(name="c", image=False)
+    model.deployed_and_cleaned_up(stopped=True)
+    model.destroyed(path="key", back=0)
+    model.a_bad_value_comes_while_the_stack_is_removed(path="key", replicas=2)
+    model.teardown()

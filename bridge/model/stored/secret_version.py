@@ -96,7 +96,7 @@ class SecretVersion:
         unchanged: Ids of earlier versions' Docker secrets that services may keep instead, because
             their bytes equal the same file of this version (``rollout.on_unchanged``).
         dated: The content dates from its label, if it has one: see ``content_dates``.
-        aliased: The raw label that lists its removed aliases: see ``former_aliases``.
+        aliased: The raw label that lists its aliases: see ``former_aliases``.
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
         order: The sort key: the identity's order, then the copy number.
@@ -186,7 +186,7 @@ class SecretVersion:
 
     @property
     def former_aliases(self) -> Mapping[str, str]:
-        """The file of each removed alias that held this version, by alias id."""
+        """The file of each alias that holds or held this version, by alias id."""
         return read_former_aliases(self.aliased) if self.aliased else _EMPTY_MAP
 
     @property

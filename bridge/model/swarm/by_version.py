@@ -162,7 +162,8 @@ class _Owners:
 
 def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
     """Yield the id, version and file of each alias; tasks may still have one that was removed."""
-    for version in view.mirrors:
+    # Versions with the same bytes pass an alias on, and the last one that had it counts.
+    for version in sorted(view.mirrors, key=lambda version: version.created):
         for alias_id, file in version.former_aliases.items():
             yield alias_id, version, file
     for alias in view.alias_by_id.values():
