@@ -141,6 +141,12 @@ class _TcpServer(socketserver.ThreadingTCPServer):
     daemon_threads = True
     allow_reuse_address = True
 
+    def get_request(self):
+        connection, address = super().get_request()
+        # As Vault does. Else an answer's body waits 40 ms for the acknowledgement of its head.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return connection, address
+
 
 class _UnixServer(socketserver.ThreadingUnixStreamServer):
     daemon_threads = True
