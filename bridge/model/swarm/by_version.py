@@ -165,7 +165,8 @@ def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
     # Versions with the same bytes pass an alias on, and the last one that had it counts.
     for version in sorted(view.mirrors, key=lambda version: version.created):
         for alias_id, file in version.former_aliases.items():
-            yield alias_id, version, file
+            if alias_id not in view.alias_by_id:  # else its own labels say what it holds
+                yield alias_id, version, file
     for alias in view.alias_by_id.values():
         if held_version := view.mirror_by_id.get(alias.version_id or ""):
             yield alias.id, held_version, alias.file
