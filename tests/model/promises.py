@@ -135,7 +135,7 @@ class Promises(Bench):
     def not_too_many_are_in_flight(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
     ) -> None:
-        """I7. A service that has lost tasks is rolled back without waiting for a place."""
+        """I7. A service that lacks tasks is rolled back without waiting for a place."""
         self._follow_updates()
         versions, raw = self.look().mirror_by_id, self.swarm.service(service_id)
         left = {versions[i].secret: versions[i].order for i in before - after if i in versions}
@@ -143,9 +143,7 @@ class Promises(Bench):
             versions[i].order < left.get(versions[i].secret, ()) for i in after - before
         )
         is_rollback |= self._undoes_a_failed_update(raw, before, after)
-        has_lost_tasks = len(self.up_to_date(raw)) < replicas_of(raw)
-        has_lost_tasks |= bool((before - after) & self._fails_on(raw))
-        if after - before and not (is_rollback and has_lost_tasks):
+        if after - before and not (is_rollback and len(self.up_to_date(raw)) < replicas_of(raw)):
             others = self.in_flight.keys() - {service_id}
             assert len(others) < self.desired.rollout.max_in_flight, (service_id, others)
 
@@ -157,12 +155,9 @@ class Promises(Bench):
         That may be the newer one, if the update was an operator's rollback.
         """
         previous = self.version_ids(ids(raw.get("PreviousSpec") or raw["Spec"]))
-        return after - before <= previous and bool((before - after) & self._fails_on(raw))
-
-    def _fails_on(self, raw: Json) -> frozenset[str]:
-        """Return the ids of the versions that a service's failed tasks had."""
         failed = (t for t in self.swarm.tasks([raw["ID"]]) if t["Status"]["State"] == "failed")
-        return self.version_ids(set[str]().union(*map(held_by, failed)))
+        fails_on = self.version_ids(set[str]().union(*map(held_by, failed)))
+        return after - before <= previous and bool((before - after) & fails_on)
 
     def _follow_updates(self) -> None:
         if self.in_flight:
