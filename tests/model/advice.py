@@ -61,6 +61,8 @@ class TakesAdvice(Promises):
             self._run_command(resume, text)
         states = []
         for _ in range(_CYCLES):
+            if self.plan.doubtful:
+                self.tick()  # nothing is issued before the second lookup, which comes after a pause
             self.cycle()
             states.append(self._state_of(condition.name))
         assert any(state != before for state in states), f"`{command}` changes nothing:\n{text}"

@@ -10,7 +10,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
 from bridge.model.swarm.service import CRONJOB, STACK
 from tests.model.machine import Machine
-from tests.model.promises import Promises, Update, ids
+from tests.model.promises import Promises, Update, held_by, ids
 from tests.model.runs import EITHER, step, tuples
 from tests.model.stack import LONGEST_ROTATION, Stack
 from tests.model.test_deploys import KvStack, LeasedDeploys
@@ -369,13 +369,28 @@ class Kinds(Exiting, Model):
     # --- teardown --------------------------------------------------------------------------------
 
     def left_behind(self) -> list[tuple[str, str]]:
-        """A job needs the value only in its spec."""
+        """A job needs the value only in its spec, and a resting slot only in its next task."""
         pairs = super().left_behind()
-        if self.has_a_job and ("a", "db") in pairs:
+        if ("a", "db") in pairs and (self.has_a_job or self._only_resting_slots_lag()):
             files = [self.swarm.value(secret_id) for secret_id in ids(self.spec_of_a())]
             if any(self.current_value("db") in file for file in files):
                 pairs.remove(("a", "db"))
         return pairs
+
+    def _only_resting_slots_lag(self) -> bool:
+        """Return whether a slot of ``a`` has run on its spec, and all others wait to do so.
+
+        If a run ends during an update, Swarm gives its successor the new spec and the whole delay.
+        """
+        raw = self.swarm.service(self.ids["a"])
+        have_run = {task["Slot"] for task in self.up_to_date(raw)}
+        will_run = {
+            task["Slot"]
+            for task in self.swarm.tasks([raw["ID"]])
+            if task["DesiredState"] == "ready" and held_by(task) == ids(raw["Spec"])
+        }
+        slots = have_run | (will_run & self._slots_that_rest(raw))
+        return bool(have_run) and len(slots) >= replicas_of(raw)
 
     def trouble_ends(self) -> None:
         super().trouble_ends()

@@ -43,12 +43,16 @@ class KvStack(Stack):
         for version in self.look().mirrors:
             if any(mark.by in (By.FAILURE, By.SUSPECT) for mark in version.asides.values()):
                 files = {file.id for file in version.files.values()} | version.unchanged
-                assert files & self.version_ids(self.failed), f"{version.docker_name} is blamed"
+                failed = self.failed_versions | self.version_ids(self.failed)
+                assert files & failed, f"{version.docker_name} is blamed"
 
     swarm_was_impaired = False
+    failed_versions = frozenset()
+    """Kept from tick to tick: an alias passes on to a later version with the same bytes."""
 
     def tick(self):
         super().tick()
+        self.failed_versions |= self.version_ids(self.failed)
         if self.nodes_down() or self.swarm.unplaced or self.swarm.imageless:
             self.swarm_was_impaired = True
 
@@ -60,6 +64,9 @@ class KvStack(Stack):
             candidate for candidate in self.desired.secrets if candidate.name == secret
         )
         versions = self.look().mirrors_of("default", secret)
+        is_paused = bool({"", secret} & self.look().pauses.keys())
+        if is_paused and len(versions) > 1 and not any(version.good for version in versions):
+            return False  # a deploy would take an unproven version past the pause
         return (
             all(self.ledger.fate(write) == "readable" for write in own)
             and all(version.shape == configured.content.shape for version in versions)
@@ -210,6 +217,11 @@ class LeasedDeploys(Stack, LeasedModel):
         if self.leases.database_away:
             return False  # Vault can issue nothing
         return not self.needs_people(secret) and self.calm_for(secret) > 0
+
+    def the_swarm_is_away(self, times, standby):
+        """No alias can be created meanwhile, so that time does not count."""
+        super().the_swarm_is_away(times, standby)
+        self._missing_since = {name: at + times for name, at in self._missing_since.items()}
 
     def spoil(self, version_id):
         super().spoil(version_id)

@@ -108,12 +108,16 @@ class LeasedModel(LeasedMachine):
     def pair_may_take(self, unused: SecretVersion, newer: Collection[SecretVersion]) -> bool:
         """I4: return whether a static pair's next generation may take the role of a good password.
 
-        The model has no jobs, so only an expiry keeps services from returning to a password.
+        The model has no jobs. So services return to a password unless it expires, or they are left
+        on a newer one that has ended: nothing but a new generation takes them off that.
         """
         assert unused.leased
         if unused.leased.lease or unused.leased.retiring:
             return False  # no static role, or it is rotated to retire it and not for a generation
         if any(mark.by == By.OPERATOR for mark in unused.asides.values()):
+            return True
+        in_specs = self.look().services_by_secret
+        if any(other.id in in_specs and self.credential(other).over for other in newer):
             return True
         expires_soon = self.credential(unused).ends <= self.clock() + 2 * TIMEOUT
         return bool(newer) and expires_soon
@@ -162,12 +166,14 @@ class LeasedModel(LeasedMachine):
     def in_use(self, absent: Collection[str] = ()) -> set[str]:
         """Return the ids of the versions that specs, open rollouts and unfinished tasks have.
 
-        A record that was written after a credential was retired does not bring it back.
+        A record that was written after a credential was retired does not bring it back. Nor can a
+        rollback restore one whose Docker secret and alias were removed.
 
         Args:
             absent: Ids of the nodes whose tasks do not count.
         """
-        return (self.rollback_targets() - self._retired) | self.in_specs_or_tasks(absent)
+        gone = {version.id for version in self.look().mirrors if version.is_gone}
+        return (self.rollback_targets() - self._retired - gone) | self.in_specs_or_tasks(absent)
 
     @staticmethod
     def none_runs_on(version: SecretVersion, view: SwarmView) -> bool:
@@ -255,7 +261,8 @@ class LeasedModel(LeasedMachine):
         lasting = [m for m in earlier if m in valid or self.is_lost_unnoticed(m)]
         expiring = {m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1}
         invalid = {version.id for version in earlier if version not in valid}
-        can_return = any(m.good or not m.asides for m in valid if m.id != failed.id)
+        in_swarm = [m for m in valid if m.id != failed.id and not m.is_gone]
+        can_return = any(m.good or not m.asides for m in in_swarm)
         locked_out = bool(invalid & self.in_use()) or not can_return
         return Try(at=now, expiring=frozenset(expiring), locked_out=locked_out)
 
@@ -405,8 +412,7 @@ class LeasedModel(LeasedMachine):
         self.services_recover()
         if self.pair_is_split():
             assert not self.is_reported_synced("db"), self.plan
-            valid = filter(self.is_valid, self.look().mirrors_of("default", "db"))
-            self.operator.rollback("db", min(m.identity.version for m in valid), "")  # as advised
+            self.a_split_pair_is_joined()
             self.seconds_pass(60, rest=3)
         for name in LEASED:
             self.rotate(name, "", "")
@@ -433,6 +439,14 @@ class LeasedModel(LeasedMachine):
         self.idle_cycles_write_nothing(35)
         assert self.leases.leases.keys() <= {m.leased.lease for m in view.mirrors if m.leased}
         self.no_value_was_logged()
+
+    def a_split_pair_is_joined(self) -> None:
+        """Take one of the two advised steps: to the older password, unless that is a bad one."""
+        *_, older = filter(self.is_valid, self.look().mirrors_of("default", "db"))
+        if self.swarm.value(older.id) in (POISON, LATE):
+            self.operator.retry("db", "")
+        else:
+            self.operator.rollback("db", older.identity.version, "")
 
     def no_value_was_logged(self) -> None:
         """I6: no password is logged, and no lease id or accessor, which are sensitive too."""

@@ -217,8 +217,8 @@ class Model(Claims, Withdrawals):
         for path in ("db", "key"):
             good = [version.id for version in view.mirrors_of("default", path) if version.good]
             rollback_targets = rollback_targets.union(good[:1] if _is_untried(view, path) else ())
-        # A resynced version counts once. Quarantined and failed ones are kept in addition.
-        unmarked = (m for m in view.mirrors if not (m.asides or m.has_failed))
+        # A resynced version counts once. Quarantined, failed and deleted ones are kept in addition.
+        unmarked = (m for m in view.mirrors if not (m.asides or m.has_failed or m.deletion))
         sound = (m for m in unmarked if m.id not in rollback_targets)
         kept_for = {(m.secret, m.identity) for m in sound}
         left = [secret for secret, _ in kept_for]

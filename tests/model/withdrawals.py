@@ -150,6 +150,8 @@ class Withdrawals(Machine):
         fate = self._known_fate(file.write)
         if fate in ("readable", self._picked.get(file.write)):
             return
+        if self._picked.get(file.write) == "destroyed":
+            return  # an operator chose it so, and the deletion of its path adds nothing to that
         assert fate != "destroyed", f"{update}, which is destroyed in Vault"
         # A deleted version is only for a rollback, and only for a service that had it.
         is_older = any(file.write.created < other.write.created for other in left)
