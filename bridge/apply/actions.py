@@ -59,7 +59,7 @@ from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import CONTENT, FILE, REMADE, SAME, SHAPE, SINCE, WOKEN, origin_of
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
-from bridge.servers.label_writes import write_labels, write_state
+from bridge.servers.label_writes import amend_state, write_labels, write_state
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -147,7 +147,7 @@ class Applier:
         )
 
     def keep_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
-        """Update the copies of versions' labels, before the plan for this view is carried out.
+        """Update the copies of versions' labels; a plan for this view must not begin before.
 
         They follow from the swarm alone and change nothing that services have, so no plan lists
         them. Only a failure is reported.
@@ -388,7 +388,9 @@ class Applier:
         return Outcome(action, Result.DONE)
 
     def _update_state(self, action: NoteState) -> Outcome:
-        if not write_state(self._swarm, self._instance, action.put, action.drop):
+        is_creation = not (action.put or action.drop)
+        write = write_state if is_creation else amend_state
+        if not write(self._swarm, self._instance, action.put, action.drop):
             return Outcome(action, Result.MOVED, "the state config is another than was seen")
         return Outcome(action, Result.DONE)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, suppress
 from typing import Any
@@ -14,7 +13,7 @@ from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import SwitchAlias
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.stored.alias import Alias, alias_labels, read_former_aliases
+from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label, read_former_aliases
 from bridge.model.stored.leased import held_by
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF, ALIASED, ASIDE, COPY, RETIRING, UNUSED, WOKEN
@@ -22,9 +21,6 @@ from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
-
-_FORMER_ALIASES = 200
-"""Most aliases that a version records; only repeated rollbacks give it several."""
 
 _DEPLOYED = "a deploy has named the alias in the meantime"
 
@@ -100,9 +96,6 @@ class Switcher:
         for service_id in action.previous_of:
             if not self._replace_previous_spec(service_id, action):
                 return Outcome(action, Result.MOVED, _DEPLOYED)
-        for alias in action.removes:
-            if alias.version_id and not alias.is_a_version:  # an older bridge may have made it
-                self._record_aliases(alias.version_id, {alias.id: alias.file})
         driver = (spec.get("Templating") or {}).get("Name") or ""
         try:
             with self._grace():
@@ -153,8 +146,7 @@ class Switcher:
         Changing a label does that without restarting a task.
 
         Returns:
-            False if a deploy has come since the decision: False if a deploy came after the
-                decision, which would lose its rollback target.
+            False if a deploy has come since the decision; it would lose its rollback target.
         """
         with suppress(NotFound):
             raw = self._swarm.service(service_id)
@@ -172,10 +164,9 @@ class Switcher:
         with suppress(NotFound):
             labels = self._swarm.secret(version_id)["Spec"].get("Labels") or {}
             recorded = read_former_aliases(labels.get(ALIASED, ""))
-            if files_by_alias.keys() <= recorded.keys():
-                return
-            newest = dict([*recorded.items(), *files_by_alias.items()][-_FORMER_ALIASES:])
-            write_labels(self._swarm, version_id, {ALIASED: json.dumps(newest)})
+            if not files_by_alias.keys() <= recorded.keys():
+                label = former_aliases_label(recorded, files_by_alias)
+                write_labels(self._swarm, version_id, {ALIASED: label})
 
     def _replace(self, action: SwitchAlias, data: Data, driver: str) -> dict[str, str]:
         """Remove all aliases before creating any, so that no deploy gets files of two versions.

@@ -23,7 +23,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.versions.labels import COPY, INSTANCE, OTHERS
 from bridge.model.versions.names import state_config_name
-from bridge.servers.label_writes import write_labels, write_state
+from bridge.servers.label_writes import amend_state, write_labels
 from bridge.servers.swarm import Swarm
 
 Json = dict[str, Any]
@@ -99,7 +99,7 @@ class CopyingSwarm:
     def update(self, note: Annotate | NoteState) -> Outcome:
         """Carry out one of the updates from ``follow``, unless a keeper has newer copies by now."""
         if isinstance(note, NoteState):
-            is_written = self._write_state(note.put, note.drop)
+            is_written = amend_state(self._swarm, self._instance, note.put, note.drop)
             return Outcome(note, Result.DONE if is_written else Result.MOVED)
         raw = self._swarm.secret(note.secret_id)
         labels = _labels(raw)
@@ -163,7 +163,7 @@ class CopyingSwarm:
         keeper_ids = self._keeper_ids(copy.labels[SECRET], COPY + secret_id)
         written = [self._write(keeper_id, COPY + secret_id, text) for keeper_id in keeper_ids]
         if self._is_in_state(secret_id):
-            written.append(self._write_state({COPY + secret_id: text}, {}))
+            written.append(amend_state(self._swarm, self._instance, {COPY + secret_id: text}, {}))
         if not any(written):
             raise NotFound(f"no copy of {name} is left")
 
@@ -178,7 +178,7 @@ class CopyingSwarm:
             for keeper_id in self._keeper_ids(keepers.name, label):
                 self._write(keeper_id, label, None)
         if self._is_in_state(secret_id):
-            self._write_state({}, {label: None})
+            amend_state(self._swarm, self._instance, {}, {label: None})
         if not self._is_removed(secret_id):
             self._swarm.remove_secret(secret_id)
 
@@ -213,11 +213,6 @@ class CopyingSwarm:
         if keepers is None:
             return False
         return secret_id in keepers.in_state or COPY + secret_id in keepers.copies_for_state
-
-    def _write_state(self, put: Mapping[str, str], drop: Mapping[str, str | None]) -> bool:
-        """Write to the state config, but never create it: that would lift ``StateLost``."""
-        only_if = {INSTANCE: self._instance}
-        return write_state(self._swarm, self._instance, put, drop, only_if=only_if)
 
     def _keeper_ids(self, secret: str, label: str) -> list[str]:
         """Return the ids of the Docker secrets that have a kept label, or should have it."""

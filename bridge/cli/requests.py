@@ -216,7 +216,8 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     metavar="N",
     callback=version_or_name,
     help="Rollback target: a version, or a Docker secret's name. Default: the previous"
-    " version, or an earlier one if that is deleted or a service has failed on it.",
+    " version, or an earlier one if a service has failed on that, or it was deleted before it"
+    " became good.",
 )
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.

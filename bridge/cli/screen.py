@@ -13,6 +13,7 @@ from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
+from bridge.decide.causes import configured_keys
 from bridge.encode.console import TextConsole
 from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, follow
@@ -20,6 +21,7 @@ from bridge.report.terminal.rows import DONE, HELD, print_words
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
+    from bridge.model.advice.step import Setting
     from bridge.model.cycle.conditions import Condition
     from bridge.model.cycle.plan import CycleReport
 
@@ -43,6 +45,7 @@ class Screen:
         seen: The rollouts in progress after the latest cycle.
         conditions: The state of each secret after the latest cycle that had a plan.
         kinds: The source type of each configured secret, by name.
+        configured: The settings that each of them has already, and that no step should advise.
         is_ending: Returns whether a stop was requested, which may take some seconds.
     """
 
@@ -53,6 +56,7 @@ class Screen:
         self.seen = LiveProgress()
         self.conditions: tuple[Condition, ...] = ()
         self.kinds: dict[str, str] = {}
+        self.configured: dict[str, tuple[Setting, ...]] = {}
         self.is_ending: Callable[[], bool] = lambda: False
         self._waiting_for = first
         self._only = only
@@ -66,7 +70,10 @@ class Screen:
         """Take the instance and the source types from a configuration."""
         self._instance = configuration.desired.instance
         self.kinds.clear()
-        self.kinds.update((secret.name, secret.kind) for secret in configuration.desired.secrets)
+        self.configured.clear()
+        for secret in configuration.desired.secrets:
+            self.kinds[secret.name] = secret.kind
+            self.configured[secret.name] = tuple(configured_keys(secret))
         self._refresh()
 
     def wait_for(self, text: str) -> None:

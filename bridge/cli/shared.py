@@ -141,7 +141,8 @@ class Options:
 
         screen = Screen(live=self.is_watched, first=first, only=only)
         if screen.live:
-            logs.configure_brief(screen, brief(screen.kinds, table=table))
+            write = brief(screen.kinds, table=table, configured=screen.configured)
+            logs.configure_brief(screen, write)
         return screen
 
     def instance(self) -> str:

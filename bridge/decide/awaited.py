@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.prune import needed_by
+from bridge.model.advice.spelling import Spelling
 from bridge.model.cycle.actions import Action, Annotate, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import HOLDS_ROTATION, State
-from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
+from bridge.model.stored.requests import Do, OperatorRequest, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import EVERYTHING, Seen
@@ -88,7 +89,7 @@ def next_held_by(name: str, swarm: SwarmView, plan: Plan) -> str:
     """Return why a secret's next credential is not issued yet; empty if nothing holds it."""
     pause = pause_of(swarm.pauses, name)
     if pause:
-        return f"{pause.text}; `{way_to_resume(name, swarm.pauses)}` lifts the pause"
+        return f"{pause.text}; {Spelling.SHELL.resume(name, swarm.pauses)} lifts the pause"
     holds = (h for h in plan.holds if h.secret == name and h.reason in HOLDS_ROTATION)
     return next((hold.message for hold in holds if not hold.service), "")
 

@@ -30,6 +30,7 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition, Hold, Unrevoked
 from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, State
 from bridge.model.stored.requests import Approval, Do
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
@@ -123,7 +124,7 @@ def _with_cause(
         deadline=expiry if is_endangered and not lost else None,
         pause=next((name for name in ("", condition.name) if name in swarm.pauses), None),
         futile=_shared_set(*_futile_commands(target, swarm), *approvals),
-        configured=_shared_set(*_configured_keys(target.secret)),
+        configured=_shared_set(*configured_keys(target.secret)),
     )
     cause = _cause(condition, obstacle, alarm)
     return replace(condition, cause=cause) if cause not in (None, condition.reason) else condition
@@ -234,6 +235,8 @@ def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
     former = former_of(versions, pending, facts_of=target.facts_of)
     if former is None or former != former_of(versions, pending):
         yield Do.ROLLBACK
+    elif _is_newest_in_use(former, versions, swarm):
+        yield Do.ROLLBACK  # the newer version is held, or services have left it again
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
         yield Do.RESUME
@@ -241,6 +244,12 @@ def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
         yield Do.ROTATE
     if cannot_resync(target.secret):
         yield Do.RESYNC
+
+
+def _is_newest_in_use(
+    version: SecretVersion, versions: Iterable[SecretVersion], swarm: SwarmView
+) -> bool:
+    return version == next((v for v in versions if v.id in swarm.services_by_secret), None)
 
 
 def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
@@ -256,7 +265,8 @@ def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
             yield command.form
 
 
-def _configured_keys(secret: DesiredSecret) -> Iterator[Setting]:
+def configured_keys(secret: DesiredSecret) -> Iterator[Setting]:
+    """Yield the settings that a step may advise, and that the secret has already."""
     if secret.aliases:
         yield ALIAS
     if secret.lease.rotate_every is not None:

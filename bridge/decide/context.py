@@ -52,7 +52,7 @@ class Context:
     @property
     def has_lost_state(self) -> bool:
         """Whether the state config is missing, although this is no new installation."""
-        return not self.swarm.has_state and bool(self.mirrors)
+        return self.swarm.has_lost_state(self.instance)
 
     @cached_property
     def rolled_at(self) -> Mapping[str, float]:

@@ -79,6 +79,8 @@ def _decide(case: _Case) -> Decision | None:
         deploy, note = _observe(case, stored)
     if deploy is None:
         return None
+    if note is None and _is_replaced(case, deploy):
+        return Decision(chains=one_by_one(*_forget_deploy(case)))
     holds, notices = [], []
     if _is_release_lost(case, deploy):
         reason, message = Reason.RELEASE_ROLLED_BACK, _lost_text(deploy)
@@ -101,6 +103,25 @@ def _decide(case: _Case) -> Decision | None:
 def _has_returned(case: _Case, deploy: StaleDeploy) -> bool:
     finished_at = case.target.mirrors[0].rolled_at(case.service.id)
     return finished_at is not None and finished_at >= moment(deploy.at)
+
+
+def _is_replaced(case: _Case, deploy: StaleDeploy) -> bool:
+    """Return whether a later deploy has named the alias, and Swarm has carried it out."""
+    service, aliases = case.service, dict(case.target.secret.aliases).values()
+    if service.torn or not case.binding.on_alias or deploy.named in aliases:
+        return False
+    is_later = service.update == UpdateState.COMPLETED and service.update_started > deploy.started
+    return is_later and _stale_use(case) is None
+
+
+def _forget_deploy(case: _Case) -> Iterator[Annotate]:
+    """Drop the labels, or the warning would return when a rotation takes the alias away."""
+    service = case.service
+    why = f"a later deploy of {service.name} names the alias"
+    for version in case.target.own:
+        if service.id in version.deploys:
+            label = frozenset({DEPLOY + service.id})
+            yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=label)
 
 
 def _is_corrected(case: _Case, deploy: StaleDeploy) -> bool:
@@ -126,7 +147,7 @@ def _steps_for_missing(case: _Case) -> Steps:
     return (
         GIVE_ALIAS,
         Step(
-            "add it to the service in the stack's file",
+            f"add it to {case.service.name} in the stack's file",
             Setting("secrets", listed),
             when=when,
             then=True,

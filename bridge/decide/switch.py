@@ -22,15 +22,17 @@ from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.alias import Alias, alias_labels
+from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import MOVING, Kind, Service
+from bridge.model.swarm.service import MOVING, PAUSED, Kind, Service
 from bridge.model.swarm.stack_files import adoption_steps
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import ALIASED
 
 
 def switch_aliases(targets: Sequence[Target], services: Services, context: Context) -> Decision:
@@ -43,6 +45,7 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
         aliases = services.aliases.get(target.secret.name)
         if aliases is None or target.unread:
             continue
+        decisions.append(Decision(chains=one_by_one(*_alias_records(target, context))))
         decisions.append(Decision(chains=one_by_one(*_adopted_as_alias(target, context))))
         if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
             rollouts = {
@@ -54,6 +57,28 @@ def switch_aliases(targets: Sequence[Target], services: Services, context: Conte
             decisions.append(Decision(holds=(hold,)))
         decisions.append(Decision(holds=tuple(_never_verified(target, context))))
     return total(decisions)
+
+
+def _unrecorded(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
+    """Return the file of each alias that holds a version and is not in its label, by id."""
+    return {
+        alias.id: alias.file
+        for alias in swarm.aliases_of(version.instance, version.secret)
+        if alias.version_id == version.id and not alias.is_a_version
+        if alias.id not in version.former_aliases
+    }
+
+
+def _alias_records(target: Target, context: Context) -> Iterator[Annotate]:
+    """Record the aliases of an earlier release, or of a switch that was cut short.
+
+    A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
+    """
+    for version in target.own:
+        if unrecorded := _unrecorded(version, context.swarm):
+            put = {ALIASED: former_aliases_label(version.former_aliases, unrecorded)}
+            why = "it records the alias that holds it"
+            yield Annotate.on(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
 
 
 def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
@@ -184,7 +209,13 @@ class _Switch:
             return None
         if self._swarm.blind or self._swarm.torn:
             return self._hold("it waits for another read of the swarm", waits=not self._swarm.blind)
-        return self._in_a_spec() or self._in_a_previous_spec(updated) or self._in_a_task()
+        hold = self._in_a_spec() or self._in_a_previous_spec(updated) or self._in_a_task()
+        return hold or self._not_recorded()
+
+    def _not_recorded(self) -> Hold | None:
+        if any(self._ids & _unrecorded(v, self._swarm).keys() for v in self._target.own):
+            return self._hold("its present version has yet to record it", waits=True)
+        return None
 
     def _in_a_spec(self) -> Hold | None:
         if users := services_naming(self._aliases.outdated, self._swarm):
@@ -218,7 +249,7 @@ class _Switch:
         return condition is not None and condition.state == State.ROLLING
 
     def _previous_spec_users(self) -> list[Service]:
-        """Return the services whose previous spec names an alias; any update would rerun a job."""
+        """Return the services whose previous spec names an alias, and can be replaced."""
         by_id: dict[str, Service] = {}
         for alias_id in sorted(self._ids):
             for service in self._swarm.services_by_previous.get(alias_id, ()):
@@ -284,7 +315,10 @@ class _Switch:
 
 def _takes_a_label(service: Service) -> bool:
     """Return whether a label can be written without running a job; a Swarm job is left alone."""
-    return not service.reruns and service.kind != Kind.JOB
+    if service.is_job:
+        return not service.reruns and service.kind != Kind.JOB
+    # It may be a server that exited with 0. A label starts no task, but resumes a paused update.
+    return not (service.reruns and service.update in PAUSED)
 
 
 def _names(services: Sequence[Service]) -> str:

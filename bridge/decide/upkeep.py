@@ -95,6 +95,8 @@ def _verdict_notes(target: Target, context: Context) -> tuple[Chain, ...]:
 
     A restarted process must know the verdict, or it would read the value again.
     """
+    if context.has_lost_state:
+        return ()
     name = target.secret.name
     stored = context.swarm.verdicts.get(name)
     remembered = context.memory.verdicts.get(name)

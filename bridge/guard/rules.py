@@ -6,7 +6,6 @@ configured ones. Each ``check`` raises ``Refused``.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Any
@@ -33,7 +32,12 @@ from bridge.model.versions.labels import (
     ROLL,
     read_by_name,
 )
-from bridge.model.versions.names import is_hand_made, is_valid_name, state_config_name
+from bridge.model.versions.names import (
+    is_hand_made,
+    is_valid_name,
+    is_version_name,
+    state_config_name,
+)
 
 Json = Mapping[str, Any]
 Labels = Mapping[str, str]
@@ -43,7 +47,6 @@ MAX_WOKEN = 64 * 1024
 """Characters of the one label that may be written on a service; it lists nodes that went down."""
 
 _FIXED = (INSTANCE, SECRET, FILE, PARTS, ALIAS_FILE)
-_VERSION = r"_v[0-9]+(_[a-z2-7]{1,4})?"
 
 
 class Rules:
@@ -332,4 +335,4 @@ def _may_be_called(secret: DesiredSecret, new: DockerSecret) -> bool:
     if ALIAS_OF in new.labels:
         return (new.labels.get(ALIAS_FILE, ""), new.name) in secret.aliases
     stem = secret.names.get(new.labels.get(FILE, ""))
-    return stem is not None and re.fullmatch(re.escape(stem) + _VERSION, new.name) is not None
+    return stem is not None and is_version_name(stem, new.name)

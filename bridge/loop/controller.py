@@ -37,7 +37,7 @@ from bridge.runtime.clock import Clock
 from bridge.runtime.logs import identify, logger
 from bridge.runtime.processes import this_account, this_host
 from bridge.runtime.wakeup import Wakeup
-from bridge.servers.label_writes import write_state
+from bridge.servers.label_writes import amend_state
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -398,7 +398,7 @@ class Loop:
         self._require_same_configuration(step)
         request = FieldsWish(timestamp(self._clock()), by=this_account()).write()
         labels = {f"{FIELDS}{name}": request for name in names}
-        write_state(self._wiring.swarm, self._desired.instance, labels, {})
+        amend_state(self._wiring.swarm, self._desired.instance, labels, {})
         self._reconciler.follower.forget()  # the write's event may miss the next cycle
         return True
 

@@ -15,7 +15,7 @@ from bridge.decide.cycle import decide
 from bridge.decide.forecast import foresee
 from bridge.decide.only_planned import as_reviewed, only_planned
 from bridge.decide.unchecked import to_be_checked, with_unchecked
-from bridge.errors import SwarmError
+from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
 from bridge.evidence.records import Author
 from bridge.leader.standby import StandBy
@@ -24,7 +24,7 @@ from bridge.loop.planning import Cycle, Planning
 from bridge.loop.vault_requests import VaultRequests
 from bridge.loop.watch import Watch
 from bridge.loop.wiring import Wiring
-from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
@@ -41,7 +41,7 @@ from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_host
-from bridge.servers.label_writes import write_refusals, write_state
+from bridge.servers.label_writes import amend_state, write_refusals
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault.background import BackgroundWrites
 
@@ -291,11 +291,21 @@ class Reconciler:
             self._applier.keep_copies(world.swarm, self._must_not_act)
             outcomes = self._applier.apply(due, self._must_not_act)
             self._watch.forget_what_changed(outcomes)
+            self._copy_new_records(outcomes)
         finally:
             self._remember(cycle, outcomes)
             self._auditor.end()
         self._started_services.update(_updated_services(outcomes))
         return Step(world, plan, outcomes)
+
+    def _copy_new_records(self, outcomes: Iterable[Outcome]) -> None:
+        """Copy the labels of a new lease or quarantine now: the next cycle may be long in coming.
+
+        No spec may name that version, and nothing else could restore them after a clean-up.
+        """
+        if any(map(_is_irreplaceable, outcomes)) and not self._must_not_act():
+            with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
+                self._applier.keep_copies(self._watch.swarm.look(), self._must_not_act)
 
     def _follow_up(self, cycle: Cycle, *, leads: bool) -> None:
         """Schedule the reads that a plan needs, and keep what an outage of the swarm would need."""
@@ -331,7 +341,7 @@ class Reconciler:
         Otherwise the next bridge would not know the last records.
         """
         with self._wiring.cancellation.grace():
-            write_state(self._wiring.swarm, self._desired.instance, labels, {})
+            amend_state(self._wiring.swarm, self._desired.instance, labels, {})
 
     def _must_not_act(self) -> bool:
         return self._auditor.stops or self._wiring.must_not_act()
@@ -384,6 +394,13 @@ class Reconciler:
         self._memory = self._memory.moved(shift)
         self._watch.move(shift)
         self._planning.forget()
+
+
+def _is_irreplaceable(outcome: Outcome) -> bool:
+    """Return whether an action has recorded a generation or a quarantine."""
+    action = outcome.action
+    quarantines = isinstance(action, Annotate) and action.quarantines > 0
+    return outcome.result == Result.DONE and (quarantines or isinstance(action, MintGeneration))
 
 
 def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:

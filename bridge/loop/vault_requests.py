@@ -25,7 +25,7 @@ from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.requests import RequestWatcher, read_versions
-from bridge.operate.from_vault import LabelChanges, Origin, VaultOperator, in_request_terms
+from bridge.operate.from_vault import LabelChanges, Origin, VaultOperator
 from bridge.operate.requests import NoSuchSecret, ReasonTooLong, WishRefused
 from bridge.servers.label_writes import write_state
 from bridge.sources.kv.source import KvPath
@@ -204,7 +204,7 @@ class VaultRequests:
             version=number,
             created=document.versions[number].created,
             result=result,
-            message=shortened(" ".join(in_request_terms(message).splitlines()), MAX_MESSAGE),
+            message=shortened(" ".join(message.splitlines()), MAX_MESSAGE),
             request=request,
             by=_writer(document, number),
             at=timestamp(self._clock()),

@@ -15,6 +15,7 @@ from bridge.decide.vault_requests import (
     understand,
 )
 from bridge.decide.versions.approvals import approval_for, for_next_generation
+from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.stored.requests import NEXT_GENERATION, Approval
 from bridge.model.stored.secret_version import SecretVersion
@@ -30,7 +31,10 @@ _FLAG = re.compile(r"`--(all-waves|outside-windows)`")
 
 
 def in_request_terms(text: str) -> str:
-    """Rewrite the commands and flags that a text advises as the fields of a request."""
+    """Rewrite the commands and flags that a text advises as the fields of a request.
+
+    It stays for other programs. It would also rewrite a quoted reason, so replies use ``Spelling``.
+    """
     text = _COMMAND.sub(lambda m: f"`command={m[1]}" + (f" secret={m[2]}`" if m[2] else "`"), text)
     text = _FLAG.sub(lambda m: f"`{m[1].replace('-', '_')}=true`", text)
     return text.replace("--reason", "`reason`")
@@ -65,6 +69,8 @@ class VaultOperator(Operator):
     Attributes:
         changes: The labels of the request, after ``carry_out``.
     """
+
+    _spelling = Spelling.VAULT
 
     def __init__(
         self,

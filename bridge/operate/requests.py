@@ -26,9 +26,11 @@ from bridge.decide.versions.commands import (
     preceding,
 )
 from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.withheld import effective_deletion
+from bridge.decide.versions.rollback_targets import rollback_targets
+from bridge.decide.versions.withheld import Facts, Purpose
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
+from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.leadership import Holder
@@ -44,7 +46,6 @@ from bridge.model.stored.requests import (
     pause_label,
     pause_of,
     resumed_label,
-    way_to_resume,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.state_size import MAX_REASON, shortened
@@ -58,6 +59,11 @@ from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 
 BY_SYNC = "`vault-bridge sync` carries it out"
+
+_PAUSED_AFTER_LOSS = (
+    "The state config was gone, and with it what was paused. So all secrets are paused until"
+    " {resume}, which lifts every pause."
+)
 
 _MAX_ACCOUNT = 256
 
@@ -91,6 +97,8 @@ class Operator:
         clock: Seconds since the epoch, from a clock that nobody sets while it runs.
     """
 
+    _spelling = Spelling.SHELL
+
     def __init__(
         self,
         swarm: Swarm,
@@ -113,19 +121,17 @@ class Operator:
         view = self._read_swarm()
         if name:
             self._versions(view, name)
-        resume_command = f"vault-bridge resume {name}".rstrip()
+        resume_command = self._spelling.command("resume", name)
         before = view.pauses.get(name)
         if before and before.at and not why:
             paused = encode.line(before.text)
-            return (
-                f"{name or 'Everything'} is already {paused}; `{resume_command}` lifts the pause."
-            )
-        pause = Pause(
-            timestamp(self._clock()), _stored_reason(shortened(why, MAX_REASON)), self._by
-        )
-        self._write({pause_label(name): pause.write()}, [resumed_label(name)])
+            return f"{name or 'Everything'} is already {paused}; {resume_command} lifts the pause."
+        reason = _stored_reason(shortened(why, MAX_REASON), self._spelling)
+        pause = Pause(timestamp(self._clock()), reason, self._by)
+        warnings = self._store(view, {pause_label(name): pause.write()}, [resumed_label(name)])
         cut = f" The reason was cut to {MAX_REASON:,} characters." if len(why) > MAX_REASON else ""
-        return f"The rolls of {name or 'all secrets'} are held until `{resume_command}`.{cut}"
+        message = f"The rolls of {name or 'all secrets'} are held until {resume_command}.{cut}"
+        return "\n".join((message, *warnings))
 
     def resume(self, name: str, why: str) -> str:
         """Lift a pause, or else undo a rollback; without a name, for all secrets."""
@@ -136,10 +142,11 @@ class Operator:
         if name and name not in view.pauses and (pause := view.pauses.get("")):
             raise WishRefused(
                 f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
-                hint="`vault-bridge resume` resumes all",
+                hint=f"{self._spelling.command('resume')} resumes all",
             )
         request = self._request(Do.RESUME, why)
-        effect = resumption(name, request, {n: self._versions(view, n) for n in names}, view)
+        by_secret = {n: self._versions(view, n) for n in names}
+        effect = resumption(name, request, by_secret, view, spelling=self._spelling)
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
         put |= {f"{WISH}{n}": joined(request, view.wishes.get(n)).write() for n in effect.released}
@@ -159,13 +166,18 @@ class Operator:
         now = timestamp(self._clock())
         requests = {
             name: OperatorRequest(
-                do=Do.ADOPT, at=now, why=_stored_reason(why), by=self._by, adopts=tuple(adopts)
+                do=Do.ADOPT,
+                at=now,
+                why=_stored_reason(why, self._spelling),
+                by=self._by,
+                adopts=tuple(adopts),
             )
             for name, adopts in found.items()
         }
-        self._write({f"{WISH}{name}": request.write() for name, request in requests.items()})
+        put = {f"{WISH}{name}": request.write() for name, request in requests.items()}
+        warnings = self._store(self._read_swarm(), put)
         message = f"Hand-made secrets of {', '.join(found)} will be adopted. No service is rolled."
-        return self._reply(message)
+        return self._reply(message, *warnings)
 
     def rollback(self, name: str, to: int | str | None, why: str) -> str:
         """Roll services back to a version, and keep them there.
@@ -200,8 +212,9 @@ class Operator:
             message = f"version {to} of {name} was removed from the swarm"
             raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
         if target.deletion:
-            if not named and effective_deletion(target, target.deletion):
-                raise WishRefused(_deletion_message(target), hint=destroyed_hint(target))
+            if not named:
+                hint = _hint_after_deletion(target, versions)
+                raise WishRefused(_deletion_message(target), hint=hint)
             request = replace(request, deletion=target.deletion.value)
         return self._submit(name, request, versions, view, way_back(name, request, versions, view))
 
@@ -218,9 +231,10 @@ class Operator:
         message = what_is_retried(name, versions, view)
         if not message:
             rolled_back = any(lifted(version, Do.RESUME) for version in versions)
+            resume = self._spelling.command("resume", name)
             raise WishRefused(
                 f"no version of {name} is set aside for having failed",
-                hint=f"`vault-bridge resume {name}` undoes the rollback" if rolled_back else "",
+                hint=f"{resume} undoes the rollback" if rolled_back else "",
             )
         return self._submit(name, self._request(Do.RETRY, why), versions, view, message)
 
@@ -242,7 +256,10 @@ class Operator:
         if first and pause:
             paused = encode.line(pause.text)
             message = f"{name} is {paused}: nothing would replace the revoked credential"
-            raise WishRefused(message, hint=f"run `{way_to_resume(name, view.pauses)}` first")
+            raise WishRefused(message, hint=f"run {self._spelling.resume(name, view.pauses)} first")
+        if first and view.has_lost_state(self._desired.instance):
+            message = "the state config is gone: nothing would replace the revoked credential"
+            raise WishRefused(message, hint="run `vault-bridge resume` first")
         newest = versions[0].identity.version if versions else 0
         request = self._request(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
         revocation = "; the current credentials are revoked first" if first and newest else ""
@@ -296,7 +313,7 @@ class Operator:
             version=0,
             created="",
             at=timestamp(self._clock()),
-            why=_stored_reason(why),
+            why=_stored_reason(why, self._spelling),
             by=self._by,
             all_waves=all_waves,
             outside_windows=outside_windows,
@@ -314,23 +331,29 @@ class Operator:
                 f"no version of {name or 'any secret'} waits for approval",
                 hint=hint if is_leased and outside_windows else "",
             )
-        self._write({f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()})
-        return "\n".join(_approved_line(n, approval, view) for n, approval in approvals.items())
+        put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
+        warnings = self._store(view, put)
+        lines = [
+            _approved_line(n, approval, view, self._spelling) for n, approval in approvals.items()
+        ]
+        return "\n".join((*lines, *warnings))
 
     def _require_something_to_pass(
         self, name: str, *, all_waves: bool, outside_windows: bool
     ) -> None:
         has_windows = bool(self._desired.rollout.windows)
+        for_waves = self._spelling.flag("all-waves")
+        for_windows = self._spelling.flag("outside-windows")
         if outside_windows and not name:
-            raise WishRefused("`--outside-windows` is for one secret", hint="name it")
+            raise WishRefused(f"{for_windows} is for one secret", hint="name it")
         if self._desired.max_services is not None or all_waves or (outside_windows and has_windows):
             return
         message = "nothing waits for approval: there is no `limits.max_services`"
         if outside_windows:
             raise WishRefused(f"{message}, and no `rollout.windows`")
-        hint = "`--all-waves` is for services that wait for the waves before their own"
+        hint = f"{for_waves} is for services that wait for the waves before their own"
         if has_windows:
-            hint += ", and `--outside-windows` for those that wait for a window"
+            hint += f", and {for_windows} for those that wait for a window"
         raise WishRefused(message, hint=hint)
 
     def _approval_of(self, name: str, terms: Approval, view: SwarmView) -> Approval | None:
@@ -392,7 +415,11 @@ class Operator:
 
     def _request(self, do: Do, why: str, **more: Any) -> OperatorRequest:
         return OperatorRequest(
-            do=do, at=timestamp(self._clock()), why=_stored_reason(why), by=self._by, **more
+            do=do,
+            at=timestamp(self._clock()),
+            why=_stored_reason(why, self._spelling),
+            by=self._by,
+            **more,
         )
 
     def _submit(
@@ -404,8 +431,26 @@ class Operator:
         message: str,
     ) -> str:
         """Write a request in place of a pending one; return the text to print, with cautions."""
-        self._write({f"{WISH}{name}": joined(request, view.wishes.get(name)).write()})
-        return self._reply(message, *cautions(name, request, versions, view))
+        put = {f"{WISH}{name}": joined(request, view.wishes.get(name)).write()}
+        warnings = self._store(view, put)
+        effects = cautions(name, request, versions, view, spelling=self._spelling)
+        return self._reply(message, *effects, *warnings)
+
+    def _store(
+        self, view: SwarmView, put: dict[str, str], drop: list[str] | None = None
+    ) -> tuple[str, ...]:
+        """Write the labels of any command but ``resume``; return the warnings to print.
+
+        The write creates a lost state config again. That ends ``StateLost``, so a pause of all
+        secrets takes its place: nobody knows which of them were paused.
+        """
+        if not view.has_lost_state(self._desired.instance):
+            self._write(put, drop)
+            return ()
+        # It is dated before the request, since only a later rollback overrides a pause.
+        pause = Pause(timestamp(view.as_of), "the state config was lost", self._by)
+        self._write({pause_label(""): pause.write()} | put, drop)
+        return (_PAUSED_AFTER_LOSS.format(resume=self._spelling.command("resume")),)
 
     def _reply(self, *lines: str) -> str:
         """Join the lines to print, adding a note if no bridge is running."""
@@ -418,23 +463,23 @@ class Operator:
         write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
 
 
-def _stored_reason(why: str) -> str:
+def _stored_reason(why: str, spelling: Spelling) -> str:
     """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
     if len(why) > MAX_REASON:
         raise ReasonTooLong(
-            f"--reason has {len(why):,} characters, and the limit is {MAX_REASON:,}",
+            f"{spelling.reason} has {len(why):,} characters, and the limit is {MAX_REASON:,}",
             hint="shorten it, or name a ticket. Nothing was requested",
         )
     return why.encode(errors="replace").decode()
 
 
-def _approved_line(name: str, approval: Approval, view: SwarmView) -> str:
+def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spelling) -> str:
     line = f"Version {approval.version} of {name} may be rolled"
     if approval.outside_windows:
         line += ", even while the windows are closed"
     if pause := pause_of(view.pauses, name):
-        resume = way_to_resume(name, view.pauses)
-        line += f". It is {encode.line(pause.text)}. No service is rolled before `{resume}`"
+        resume = spelling.resume(name, view.pauses)
+        line += f". It is {encode.line(pause.text)}. No service is rolled before {resume}"
     return f"{line}."
 
 
@@ -466,6 +511,20 @@ def _deletion_message(version: SecretVersion) -> str:
     if version.deletion == Deletion.DESTROYED:
         return destroyed_message(version)
     return f"version {version.identity.version} is deleted in Vault, and no earlier one is usable"
+
+
+def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
+    """Name an earlier version if there is one: the deleted one may have leaked."""
+    facts = Facts(is_former=True)
+    older = rollback_targets(versions, deleted, Purpose.COMMAND, lambda _: facts)
+    earlier = [version for version in older if version.declared_unused and not version.has_failed]
+    if not earlier:
+        return destroyed_hint(deleted)
+    number = earlier[0].identity.version
+    return (
+        f"version {number} was declared unused; if its value has not been revoked since,"
+        f" `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
+    )
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.report.next_step import next_step
@@ -36,12 +37,15 @@ def _by_kind(cell: str) -> Iterator[tuple[str, str]]:
             yield kind, "" if advice == "nothing" else advice
 
 
-def remedy(reason: Reason, secret: str, service: str = "", *, kind: str) -> str:
+def remedy(
+    reason: Reason, secret: str, service: str = "", *, kind: str, configured: Iterable[Setting] = ()
+) -> str:
     """Return the remedy, with this secret's name in its commands; empty if there is none.
 
     Args:
         service: Name of the affected service; empty if there is none, or several.
         kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
+        configured: The settings that the secret has already.
     """
     condition = Condition(
         name=secret,
@@ -51,6 +55,7 @@ def remedy(reason: Reason, secret: str, service: str = "", *, kind: str) -> str:
         vault_version=None,
         running_version=None,
         kind=kind,
+        configured=frozenset(configured),
     )
     return next_step(condition, service=service)
 

@@ -69,7 +69,17 @@ def write_refusals(
     }
     drop = {f"{TROUBLE}{name}": None for name in stored.keys() - wanted.keys()}
     if put or drop:
-        write_state(swarm, instance, put, drop)
+        amend_state(swarm, instance, put, drop)
+
+
+def amend_state(
+    swarm: Swarm, instance: str, put: Mapping[str, str], drop: Mapping[str, str | None]
+) -> bool:
+    """Do as ``write_state``, but never create the config: that would lift ``StateLost``.
+
+    Somebody may have removed it since the bridge last read it.
+    """
+    return write_state(swarm, instance, put, drop, only_if={f"{PREFIX}instance": instance})
 
 
 def write_state(

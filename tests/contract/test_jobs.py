@@ -82,6 +82,18 @@ def test_only_a_replicated_job_runs_again_at_any_write_and_all_for_a_new_secret(
     side.until(lambda: ("two",) in completed(side, service))
 
 
+def test_a_label_replaces_the_previous_spec_of_a_finished_service_and_runs_nothing(side):
+    service = finished_job(side, "on-failure")
+    side.roll(service, "two")
+    side.until(lambda: ("two",) in completed(side, service) and side.state(service) != "updating")
+    tasks = {task["ID"] for task in side.tasks(service)}
+
+    side.edit(service, lambda spec: spec.update(Labels={**spec["Labels"], "woken": "1"}))
+    side.pass_by()
+    assert {task["ID"] for task in side.tasks(service)} == tasks
+    assert side.held(side.client.service(service)["PreviousSpec"]["TaskTemplate"]) == ("two",)
+
+
 @pytest.mark.parametrize("form", FORMS)
 def test_scaling_a_running_job_to_0_stops_it(side, form):
     restart, job = FORMS[form]

@@ -36,6 +36,16 @@ SERVICES = {"kv": ["login"], "dynamic": ["dsn", "tls_cert", "tls_key"]}
 """The aliases of each service. It logs in with the first."""
 
 ALIASES = {alias for aliases in SERVICES.values() for alias in aliases}
+EXITING = {
+    name: {
+        "image": IMAGE,
+        "command": command,
+        "secrets": ["dsn"],
+        "stop_grace_period": "1s",
+        "deploy": {"endpoint_mode": "dnsrr", "restart_policy": {"condition": restart}},
+    }
+    for name, command, restart in (("migration", "true", "none"), ("worker", "sleep 20", "any"))
+}
 CLEAN_UP = """
 docker secret rm $(docker secret ls -q) || true
 docker config rm $(docker config ls -q) || true
@@ -61,7 +71,7 @@ class Shop(Site):
         self.loads = {name: self._load(name, aliases[0]) for name, aliases in SERVICES.items()}
         stack = {
             "version": "3.8",
-            "services": {name: self._service(name) for name in SERVICES},
+            "services": {name: self._service(name) for name in SERVICES} | EXITING,
             "secrets": {alias: {"external": True} for alias in ALIASES},
         }
         (self.manager.home / "shop.yml").write_text(yaml.safe_dump(stack))

@@ -60,3 +60,27 @@ def test_a_credential_on_an_alias_outlasts_a_clean_up_behind_the_guard(lab, leas
     state = lab.swarm.config_id(f"vault-bridge.{lab.name('bridge')}.state")
     lab.swarm.call("DELETE", f"/configs/{state}")
     assert lab.status(code=3)["db"]["reason"] == Reason.STATE_LOST
+
+
+def test_the_guard_lets_an_unlisted_service_leave_a_removed_version(lab):
+    lab.behind_guard()
+    lab.secret("db", {}, alias=True)
+    value = lab.rotate("db")
+    lab.sync()
+    api, alias = lab.name("api"), lab.name("db")
+    lab.service("api", replicas=1, secrets=[(lab.name("db_v1"), "db")])
+    lab.sync()
+
+    def name_the_alias(spec):
+        (reference,) = spec["TaskTemplate"]["ContainerSpec"]["Secrets"]
+        reference.update(SecretID=lab.swarm.secret(alias)["ID"], SecretName=alias)
+
+    lab.swarm.update_service(api, name_the_alias)
+    eventually(lambda: lab.swarm.service(api).get("UpdateStatus", {}).get("State") == "completed")
+    _remove_unused_secrets(lab)
+    lab.swarm.roll_back(api)
+    assert lab.swarm.references(api) == {"db": lab.name("db_v1")}
+
+    lab.start()
+    eventually(lambda: lab.swarm.references(api) == {"db": alias})
+    eventually(lambda: lab.swarm.read(api, "db") == [value])

@@ -288,7 +288,9 @@ def test_removed_and_foreign_references_are_repaired_or_held(lab: Lab) -> None:
     _step_until_references(lab, "api", pw="db_v4")
 
 
-@pytest.mark.drift("the stack's file lacks the secret altogether; the bridge adds it again")
+@pytest.mark.drift(
+    "the stack's file lacks the secret of a listed service; the bridge adds it again"
+)
 def test_a_deploy_without_the_secret_is_repaired_and_reported(lab: Lab) -> None:
     lab.secret("db", {"api": {"target": "pw"}})
     _mirror(lab, "db")

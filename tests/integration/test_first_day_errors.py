@@ -121,7 +121,7 @@ ERROR_CASES = {
         _path,
         "PathMissing: there is nothing at {mount}/shop/db in Vault",
         _FILE + "{n}: secrets.{db}: ",
-        "write a version, or correct `path`",
+        "correct `path`, or write a version",
     ),
     "wrong field": ErrorCase(
         _field,

@@ -116,6 +116,9 @@ def test_a_pause_and_a_state_config_that_is_lost_hold_everything_until_resume(la
     newest = lab.rotate("db")
     lab.cli("sync", code=3)
     assert lab.status(code=3)["db"]["reason"] == "StateLost"
+    lab.cli("approve", lab.name("db"), "--all-waves")
+    lab.cli("sync", code=3)
+    assert _read(lab) == {newer}
     lab.cli("resume")
     lab.cli("sync")
     assert _read(lab) == {newest}

@@ -33,14 +33,18 @@ class CleanUps(Stack):
         self.time_passes(2)
         self.secrets_are_cleaned_up(stopped)
 
-    @step(seconds=[1, 5])
-    def configs_are_cleaned_up(self, seconds):
-        """Nothing is ``Synced`` until the operator follows the advice."""
+    @step(seconds=[1, 5], pauses_one=EITHER)
+    def configs_are_cleaned_up(self, seconds, pauses_one=False):
+        """Nothing is ``Synced`` until the operator follows the advice, whatever comes before."""
         self.swarm.remove_configs()
         self.time_passes(seconds)
         if self.former.swarm.mirrors and not self.former.swarm.has_state:
             assert Reason.STATE_LOST in {hold.reason for hold in self.plan.holds}
             assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
+            if pauses_one:
+                self.operator.pause("db", "")
+                self.time_passes(seconds)
+                assert State.SYNCED not in {condition.state for condition in self.plan.conditions}
         self.operator.resume("", "")
 
     def edit_service(self, service_id, change):
@@ -85,6 +89,13 @@ class TidyLeasedDeploys(CleanUps, LeasedDeploys):
         self.rotate(name, kind, "")
         self.time_passes(cycles)
         self.secrets_are_cleaned_up(stopped)
+
+    def a_plan_is_made(self, world, plan):
+        """Numbers start again only if the engine has neither the state config nor any keeper."""
+        super().a_plan_is_made(world, plan)
+        if not self.state_labels():
+            left = {raw["Spec"]["Labels"][f"{PREFIX}secret"] for raw in self.swarm.secrets()}
+            self.numbers = {key: id_ for key, id_ in self.numbers.items() if key[0] in left}
 
     def a_service_is_moved(self, service_id, before, after):
         """No number reaches services twice."""

@@ -552,3 +552,523 @@ def test_a_lost_task_with_an_alias_that_a_clean_up_removed_keeps_its_value_in_us
     model.destroyed(path="key", back=0)
     model.a_bad_value_comes_while_the_stack_is_removed(path="key", replicas=2)
     model.teardown()
+
+
+def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
+    model = LeasedDeploys()
+    model.begin(
+        actions=("rollback", "pause"),
+        replicas=(1, 2),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=None,
+        verified=True,
+        kind="pipeline",
+        crashes=False,
+    )
+    model.a_whole_rotation(name="db", kind="late", how="")
+    model.teardown()
+
+
+def test_a_rollback_waits_for_a_running_update_after_a_kill():
+    model = LeasedModel()
+    model.begin(
+        actions=("pause", "pause"),
+        replicas=(1, 3),
+        in_flight=1,
+        everybody=True,
+        lags=False,
+        default=60.0,
+        longest=100000.0,
+        every=None,
+        verified=False,
+        kind="dynamic",
+        crashes=False,
+    )
+    model.rotate(name="db", kind="late", how="")
+    model.killed(after=2, done=True)
+    model.an_answer_is_lost(after=3, done=True)
+    model.time_passes(times=3)
+    model.teardown()
+
+
+def test_a_record_that_only_a_copy_has_is_not_inherited():
+    """The guard would refuse the next record, and so every later rollout."""
+    model = TidyDeploys()
+    model.begin(
+        actions=("pause", "continue", "rollback"),
+        replicas=(3, 1, 2),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+    )
+    model.time_passes(times=7)
+    model.a_late_crash(path="key", after=0, seconds=14)
+    model.configured_anew(name="db", form="json")
+    model.time_passes(times=7)
+    model.deployed_and_cleaned_up(stopped=True)
+    model.falls_ill(name="a")
+    model.one_cycle()
+    model.time_passes(times=3)
+    model.rotate(path="key", kind="good")
+    model.teardown()
+
+
+def test_a_repaired_reference_is_no_rollback_target_of_its_own():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("rollback", "pause"),
+        replicas=(2, 2),
+        in_flight=1,
+        everybody=True,
+        lags=False,
+        default=20.0,
+        longest=100000.0,
+        every=90.0,
+        verified=False,
+        kind="static",
+        crashes=True,
+    )
+    model.ill_during_a_rotation(name="a", seconds=25)
+    model.a_long_time_passes(times=50)
+    model.deployed_and_cleaned_up(stopped=True)
+    model.trouble_with_a_new_one(name="db", cycles=0, after=0, done=True, killed=True)
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(times=7)
+    model.the_swarm_is_away(times=8, standby=False)
+    model.wish(name="mq", do="retry")
+    model.the_plain_one_is_rotated()
+    model.wish(name="mq", do="rollback")
+    model.rolled_back_by_hand(name="b")
+    model.deployed_and_cleaned_up(stopped=True)
+    model.rotate(name="db", kind="late", how="first")
+    model.somebody_revokes(name="db", back=0, custody=True)
+    model.deployed_in_a_loop(every=15)
+    model.a_long_time_passes(times=90)
+    model.deployed_and_cleaned_up(stopped=True)
+    model.the_plain_one_is_rotated()
+    model.time_passes(times=3)
+    model.time_passes(times=6)
+    model.events_are_lost(seconds=12)
+    model.the_plain_one_is_rotated()
+    model.ill_during_a_rotation(name="a", seconds=25)
+    model.a_node_comes_back(node="n2")
+    model.deployed()
+    model.the_plain_one_is_rotated()
+    model.a_node_comes_back(node="n2")
+    model.the_swarm_is_away(times=30, standby=False)
+    model.cleaned_up_during_a_rotation(name="mq", kind="poison", cycles=10, stopped=True)
+    model.wish(name="db", do="retry")
+    model.time_passes(times=7)
+    model.deployed()
+    model.rolled_back_by_hand(name="b")
+    model.events_are_lost(seconds=4)
+    model.cleaned_up_during_a_rotation(name="db", kind="", cycles=6, stopped=False)
+    model.ill_during_a_rotation(name="a", seconds=90)
+    model.time_passes(times=6)
+    model.rotate(name="mq", kind="", how="now")
+    model.events_are_lost(seconds=4)
+    model.time_passes(times=2)
+    model.teardown()
+
+
+def test_a_suspect_is_tried_beside_another_that_the_service_cannot_leave():
+    model = TidyDeploys()
+    model.begin(
+        actions=("rollback", "pause", "continue"),
+        replicas=(1, 3, 2),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        keep=1,
+        waves=(("[ac]",), ("b",)),
+        verified=False,
+    )
+    model.a_whole_rotation(path="key", kind="poison")
+    model.time_passes(times=6)
+    model.rotate(path="key", kind="good")
+    model.destroyed(path="key", back=2)
+    model.deployed_and_cleaned_up(stopped=True)
+    model.destroyed(path="key", back=0)
+    model.an_answer_is_lost(after=4, done=True)
+    model.another_bridge_acts()
+    model.destroyed(path="db", back=0)
+    model.destroyed(path="key", back=1)
+    model.destroyed(path="db", back=2)
+    model.events_are_lost(seconds=0)
+    model.rolled_back_to(name="db", back=2)
+    model.deleted(path="db", back=1)
+    model.an_answer_is_lost(after=0, done=True)
+    model.a_node_comes_back(node="n3")
+    model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
+    model.wish(name="key", do="rollback")
+    model.rolled_back_to(name="key", back=1)
+    model.time_passes(times=3)
+    model.teardown()
+
+
+def test_an_alias_that_passes_to_a_later_version_explains_an_earlier_failure():
+    model = TidyDeploys()
+    model.begin(
+        actions=("pause", "rollback", "continue"),
+        replicas=(1, 2, 1),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        keep=1,
+        waves=(),
+        verified=True,
+    )
+    model.a_bad_value_comes_while_the_stack_is_removed(path="key", replicas=1)
+    model.deployed_again(name="b", replicas=2, away=1, same=False)
+    model.cleaned_up_during_a_rotation(path="db", kind="good", cycles=5, stopped=True)
+    model.the_engine_restarts(after=3, unseen=1)
+    model.time_passes(times=6)
+    model.pause(name="key")
+    model.a_failed_service_is_removed(path="key", away=1)
+    model.time_passes(times=8)
+    model.time_passes(times=4)
+    model.configs_are_cleaned_up(seconds=1)
+    model.a_failed_service_is_removed(path="key", away=1)
+    model.answers_of_vault_come_late(late=("former", "new", "new", "former", "none", "none"))
+    model.away(times=3)
+    model.answers_of_vault_come_late(late=("none", "none", "former", "none", "former", "none"))
+    model.a_failed_service_is_removed(path="key", away=1)
+    model.teardown()
+
+
+def test_a_slot_that_rests_through_an_update_needs_no_run():
+    model = KindDeploys()
+    model.begin(
+        form="hourly timer",
+        scales=True,
+        declared=False,
+        action="pause",
+        replicas=(2, 2, 1),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        waves=(),
+    )
+    model.restarted()
+    model.rolled_back_to(name="key", back=1)
+    model.a_server_exits_with_0(seconds=15)
+    model.the_engine_restarts(after=1, unseen=2)
+    model.time_passes(times=7)
+    model.a_rotation_that_cannot_be_started(name="a", times=1)
+    model.destroyed(path="key", back=0)
+    model.a_is_deployed()
+    model.pause(name="")
+    model.no_longer_passes(name="b")
+    model.away(times=2)
+    model.a_whole_rotation(path="db", kind="poison")
+    model.destroyed(path="key", back=2)
+    model.a_whole_rotation(path="key", kind="poison")
+    model.cannot_be_started(name="a", image=False)
+    model.time_passes(times=5)
+    model.a_node_comes_back(node="n3")
+    model.rotate(path="db", kind="good")
+    model.teardown()
+
+
+def test_a_pair_takes_the_good_role_for_a_service_on_an_ended_password():
+    model = LeasedModel()
+    model.begin(
+        actions=("pause", "rollback"),
+        replicas=(1, 2),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        default=60.0,
+        longest=100000.0,
+        every=None,
+        verified=False,
+        kind="static",
+        crashes=False,
+    )
+    model.a_stale_look(fence=True)
+    model.somebody_asks_for_a_rotation()
+    model.somebody_revokes(name="db", back=1, custody=True)
+    model.the_swarm_is_lost_during_a_rotation(name="db", cycles=3, standby=True)
+    model.falls_ill(name="b")
+    model.time_passes(times=3)
+    model.all_credentials_are_lost(first="db", gap=2)
+    model.a_role_is_moved_and_deleted(seconds=20)
+    model.rolled_back_by_hand(name="b")
+    model.the_swarm_is_lost_during_a_rotation(name="db", cycles=0, standby=True)
+    model.time_passes(times=7)
+    model.wish(name="db", do="retry")
+    model.time_passes_unseen(times=5)
+    model.the_engine_restarts(after=2, unseen=3)
+    model.a_node_dies(node="n2")
+    model.a_whole_rotation(name="mq", kind="", how="now")
+    model.teardown()
+
+
+def test_failed_credentials_of_a_former_role_are_not_kept():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("pause", "pause"),
+        replicas=(3, 3),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=200.0,
+        every=90.0,
+        verified=False,
+        kind="pipeline",
+        crashes=False,
+    )
+    model.the_swarm_is_away(times=70, standby=False)
+    model.rotate(name="mq", kind="", how="first")
+    model.deployed_in_a_loop(every=7)
+    model.time_passes(times=6)
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(times=1)
+    model.restarted()
+    model.deployed_in_a_loop(every=0)
+    model.secrets_are_cleaned_up(stopped=False)
+    model.a_node_dies(node="n2")
+    model.ill_during_a_rotation(name="b", seconds=10)
+    model.the_swarm_is_lost_during_a_rotation(name="db", cycles=2, standby=False)
+    model.time_passes(times=2)
+    model.falls_ill(name="b")
+    model.secrets_are_cleaned_up(stopped=False)
+    model.time_passes(times=5)
+    model.restarted()
+    model.resume_all()
+    model.an_answer_is_lost(after=4, done=True)
+    model.resume_all()
+    model.trouble_with_a_new_one(name="db", cycles=0, after=0, done=False, killed=True)
+    model.time_passes(times=1)
+    model.killed(after=4, done=False)
+    model.an_answer_is_lost(after=0, done=False)
+    model.configs_are_cleaned_up(seconds=5)
+    model.scaled(name="b", count=2)
+    model.cleaned_up_during_a_rotation(name="db", kind="poison", cycles=10, stopped=False)
+    model.deployed_again(name="a", replicas=1, away=0, same=False)
+    model.time_passes(times=1)
+    model.time_passes(times=6)
+    model.pause(name="db")
+    model.the_swarm_is_lost_during_a_rotation(name="db", cycles=1, standby=False)
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(times=8)
+    model.a_role_is_moved_and_deleted(seconds=3)
+    model.answers_of_vault_come_late(late=("former", "former", "none", "none", "new", "new"))
+    model.a_node_comes_back(node="n3")
+    model.deployed_again(name="a", replicas=1, away=1, same=False)
+    model.ill_during_a_rotation(name="b", seconds=90)
+    model.teardown()
+
+
+def test_a_dead_credential_excuses_a_bad_value_only_until_its_successor_is_tried():
+    model = LeasedModel()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(3, 1),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        default=20.0,
+        longest=100000.0,
+        every=None,
+        verified=True,
+        kind="pipeline",
+        crashes=False,
+    )
+    model.a_node_dies(node="n3")
+    model.the_plain_one_is_rotated()
+    model.a_whole_rotation(name="mq", kind="late", how="")
+    model.time_passes_unseen(times=12)
+    model.time_passes(times=3)
+    model.resume_all()
+    model.restarted()
+    model.another_bridge_acts(fence=True)
+    model.a_stale_look(fence=False)
+    model.somebody_is_quicker(after=4)
+    model.trouble_with_a_new_one(name="db", cycles=2, after=4, done=True, killed=True)
+    model.time_passes(times=5)
+    model.rolled_back_by_hand(name="a")
+    model.restarted()
+    model.rotate(name="mq", kind="", how="first")
+    model.somebody_is_quicker(after=2)
+    model.falls_ill(name="b")
+    model.answers_of_vault_come_late(late=("new", "former", "former", "new", "new", "former"))
+    model.another_bridge_acts(fence=False)
+    model.somebody_revokes(name="db", back=1, custody=True)
+    model.resume_all()
+    model.time_passes_unseen(times=5)
+    model.vault_is_away(times=3)
+    model.somebody_is_quicker(after=2)
+    model.time_passes(times=3)
+    model.a_whole_rotation(name="mq", kind="poison", how="now")
+    model.trouble_with_a_new_one(name="mq", cycles=1, after=0, done=False, killed=True)
+    model.time_passes(times=7)
+    model.time_passes(times=3)
+    model.somebody_revokes(name="db", back=0, custody=True)
+    model.teardown()
+
+
+def test_a_rollback_target_is_kept_behind_a_deleted_version():
+    model = Model()
+    model.begin(
+        actions=("pause", "pause", "pause"),
+        replicas=(3, 3, 0),
+        in_flight=3,
+        everybody=False,
+        lags=False,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=False,
+    )
+    model.an_answer_is_lost(after=3, done=False)
+    model.all_deployed_again_after_a_rollback(path="key", replicas=1, same=False)
+    model.withdrawn_while_held(path="key", hold="window", destroy=False, undelete=False)
+    model.teardown()
+
+
+def test_a_removed_alias_returns_with_a_version_that_one_service_has_left():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(3, 2),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        default=20.0,
+        longest=100000.0,
+        every=None,
+        verified=False,
+        kind="pipeline",
+        crashes=True,
+    )
+    model.rolled_back_by_hand(name="a")
+    model.cleaned_up_during_a_rotation(name="db", kind="", cycles=1, stopped=True)
+    model.ill_during_a_rotation(name="a", seconds=90)
+    model.teardown()
+
+
+def test_a_removed_rollback_target_frees_its_static_role():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(2, 2),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        default=20.0,
+        longest=200.0,
+        every=None,
+        verified=True,
+        kind="static",
+        crashes=True,
+    )
+    model.falls_ill(name="a")
+    model.a_whole_rotation(name="db", kind="poison", how="first")
+    model.deployed_and_cleaned_up(stopped=False)
+    model.a_whole_rotation(name="mq", kind="late", how="first")
+    model.rolled_back_by_hand(name="a")
+    model.teardown()
+
+
+def test_a_value_that_failed_beside_a_bad_one_is_tried_once_that_is_corrected():
+    model = Model()
+    model.begin(("pause",) * 3, (0, 2, 0), in_flight=3, everybody=False, lags=False, keep=2)
+    model.cycles_come_to_rest()
+    model.a_late_crash("key", after=0, seconds=14)
+    model.a_whole_rotation("db", "good")
+    model.seconds_pass(30)
+    model.rotate("key", "good")
+    model.cycles_come_to_rest()
+    assert not model.left_behind()
+
+
+def test_a_plain_rollback_skips_a_destroyed_version_that_was_once_chosen():
+    model = Advised()
+    model.begin(
+        actions=("rollback", "pause", "pause"),
+        replicas=(0, 2, 3),
+        in_flight=1,
+        everybody=True,
+        lags=False,
+        keep=1,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+    )
+    model.all_deployed_again_after_a_rollback(path="key", replicas=2, same=True)
+    model.time_passes(times=7, choice=1)
+    model.time_passes(times=5, choice=7)
+    model.configured_anew(name="db", form="json")
+    model.destroyed(path="db", back=0)
+    model.no_longer_passes(name="b")
+    model.a_whole_rotation(path="db", kind="first")
+    model.time_passes(times=7, choice=8)
+    model.all_deployed_again_after_a_rollback(path="db", replicas=2, same=True)
+    model.teardown()
+
+
+def test_a_lockout_takes_the_idle_role_of_a_pair():
+    model = LeasedModel()
+    model.begin(
+        actions=("pause", "rollback"),
+        replicas=(2, 2),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        default=20.0,
+        longest=100000.0,
+        every=None,
+        verified=False,
+        kind="static",
+        crashes=True,
+    )
+    model.somebody_asks_for_a_rotation()
+    model.all_credentials_are_lost(first="mq", gap=8)
+    model.ill_during_a_rotation(name="b", seconds=90)
+    model.teardown()
+
+
+def test_a_service_that_is_up_between_two_crashes_condemns_no_other_secret():
+    model = Files()
+    model.begin(
+        actions=("pause", "pause", "continue"),
+        replicas=(1, 3, 2),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=False,
+        skips=True,
+        apart=False,
+    )
+    model.a_late_crash(path="key", after=0, seconds=14)
+    model.rotate(path="key", kind="late")
+    model.a_failed_service_is_removed(path="db", away=1)
+    model.teardown()
+
+
+def test_a_server_that_exited_with_0_cannot_be_rolled_back_to_a_removed_alias():
+    model = KindDeploys()
+    model.begin(
+        form="timer",
+        scales=True,
+        declared=False,
+        action="continue",
+        replicas=(2, 1, 1),
+        in_flight=1,
+        everybody=False,
+        lags=False,
+        waves=(("[ac]",), ("b",)),
+    )
+    model.rotated_while_a_runs(seconds=0)
+    model.deployed()
+    model.a_server_exits_with_0(seconds=15)
+    model.teardown()

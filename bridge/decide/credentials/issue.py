@@ -153,8 +153,21 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
     retiring = [g.mirror for g in generations if g.stage == Stage.RETIRING]
     in_specs = context.swarm.services_by_secret
-    used = kept or [version for version in (*live, *retiring) if version.id in in_specs]
+    named = [version for version in (*live, *retiring) if version.id in in_specs]
+    if named and _is_idle_in_a_lockout(kept, generations, context):
+        kept = []  # no service returns to it from a lost password, and its role is the free one
+    used = kept or named
     return used[0].leased if used else None
+
+
+def _is_idle_in_a_lockout(
+    versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
+) -> bool:
+    """Return whether no spec has any of these versions, while one has a lost credential."""
+    in_specs = context.swarm.services_by_secret
+    if any(version.id in in_specs for version in versions):
+        return False
+    return any(g.over and g.mirror.id in in_specs for g in generations)
 
 
 def _is_abandoned(version: SecretVersion, context: Context) -> bool:

@@ -134,10 +134,8 @@ def _is_obsolete(
     # Somebody removed its Docker secrets, so no service can get it. KV is mirrored again instead.
     if version.is_gone and target.secret.leased:
         return True
-    # It is of a former role or source. It stays until the configured source has a good version that
-    # is still valid; after a return to an earlier role, that one may have ended.
     if version not in target.mirrors:
-        return _is_replaced(target, swarm)
+        return _is_obsolete_of_former_source(version, target, swarm)
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
     # A newer one is good and no operator rolled it back. Or all services of the newer one are
     # scaled to 0: they need no former one, and may stay so for ever.
@@ -150,6 +148,14 @@ def _is_obsolete(
     if failed(version):
         return True
     return bool(newer) and not _is_rollback_target(version, newer)
+
+
+def _is_obsolete_of_former_source(version: SecretVersion, target: Target, swarm: SwarmView) -> bool:
+    if target.secret.leased and version.quarantined and not version.good:
+        return True  # neither `retry` nor `resume` lifts the quarantine of a former source
+    # It stays until the configured source has a good version that is still valid; after a return to
+    # an earlier role, that one may have ended.
+    return _is_replaced(target, swarm)
 
 
 def _is_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:

@@ -450,21 +450,26 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
 def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
     """Try a suspect at once if the present credential expires: the service may never recover."""
     ready = case.rollout.ready
-    if not any(binding.alone and binding.urgent for binding in ready):
+    if not any(binding.alone and _credential_ends(binding) for binding in ready):
         return
     for binding in ready:
-        if not binding.urgent:
+        if not _credential_ends(binding):
             yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+
+
+def _credential_ends(binding: Binding) -> bool:
+    """A pipeline's credential is never urgent, since it obeys windows, but it ends all the same."""
+    return bool(binding.urgent) or binding.has_ended
 
 
 def _suspects_alone(case: _Case) -> Iterator[Hold]:
     """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
     rollout = case.rollout
-    suspects = [binding for binding in rollout.ready if binding.alone and not binding.urgent]
+    suspects = [b for b in rollout.ready if b.alone and not _credential_ends(b)]
     moving = rollout.moving or rollout.service.update in MOVING
     stopped = bool(rollout.status.changes) and not moving
     if rollout.unhealthy or stopped:
-        if not moving and _cure_only_together(suspects):
+        if not moving and _cure_only_together(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"
         for binding in suspects:
@@ -479,16 +484,23 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
         yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
 
 
-def _cure_only_together(suspects: Sequence[Binding]) -> bool:
+def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
     """Return whether several suspects each replace a version that failed on the service too.
 
     Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
+    A suspect that the service could not leave, for want of a rollback target, is one of them.
     """
     replace_failed = (
         binding.current and binding.current.is_quarantined_for(binding.service.id, *FAILURES)
         for binding in suspects
     )
-    return len(suspects) > 1 and all(replace_failed)
+    kept = [
+        binding
+        for binding in rollout.bindings.values()
+        if binding.back and not binding.swap and binding.current
+        if binding.current.is_quarantined_for(binding.service.id, By.SUSPECT)
+    ]
+    return len(suspects) + len(kept) > 1 and all(replace_failed)
 
 
 def _rollback_lease_in_doubt(case: _Case) -> Iterator[Hold]:

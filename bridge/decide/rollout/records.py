@@ -74,9 +74,9 @@ def _new_record(
     """Return a new record, which inherits the baseline of an unproven rollout that it replaces."""
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _unproven_record(rollout, binding.current)
-    inherited = replaced.before if replaced and not replaced.back else None
-    if replaced and replaced.untried and binding.current and binding.current.good:
-        inherited = None  # others proved it while this service had no task, so it is the baseline
+    inherited = None
+    if replaced and binding.current and _passes_on_baseline(replaced, binding.current):
+        inherited = replaced.before
     record = RollRecord(
         before=(),
         index=service.index,
@@ -98,6 +98,16 @@ def _new_record(
     present = tuple(ref.recorded() for ref in binding.files.references)
     before = present if inherited is None else inherited
     return replace(record, before=before, repairs=_repairs_drift(binding, version))
+
+
+def _passes_on_baseline(record: RollRecord, version: SecretVersion) -> bool:
+    """Return whether the next rollout inherits the baseline of an unproven one to this version."""
+    if record.back:
+        return False
+    if record.untried and version.good:
+        return False  # others proved it while this service had no task, so it is the baseline
+    # Of a removed version only a copy of the record is left, and the guard trusts no copy.
+    return not (record.before and version.removed)
 
 
 def _recovers_from_a_try(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:

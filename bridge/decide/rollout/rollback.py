@@ -47,10 +47,14 @@ class Rollback:
 
 @dataclass(frozen=True, slots=True)
 class _Case:
-    service_id: str
+    service: Service
     target: Target
     current: SecretVersion
     swarm: SwarmView
+
+    @property
+    def service_id(self) -> str:
+        return self.service.id
 
     def marked_by(self, version: SecretVersion) -> By | None:
         mark = version.asides.get(self.service_id)
@@ -97,12 +101,15 @@ def _baseline(case: _Case) -> References | None:
     return _restorable(record.before, case)
 
 
-def _restorable(recorded: Iterable[Mapping[str, Any]], case: _Case) -> References | None:
-    """Return recorded references as the engine accepts them now; None if it would not."""
+def _restorable(recorded: References, case: _Case) -> References | None:
+    """Return recorded references as the engine accepts them now; None if they are no way back."""
     references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
-    if all(case.swarm.exists(reference["SecretID"]) for reference in references):
-        return references
-    return None
+    ids = {reference["SecretID"] for reference in references}
+    if not all(map(case.swarm.exists, ids)):
+        return None
+    if references != recorded and ids <= case.service.docker_ids:
+        return None  # the rollout replaced a removed Docker secret by this very one
+    return references
 
 
 def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
@@ -208,7 +215,7 @@ def rollback_target(
     if not (block or mark) or current not in target.mirrors:
         return None
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
-    case = _Case(service.id, target, current, swarm)
+    case = _Case(service, target, current, swarm)
     target = replace(target, ended=target.ended | _withheld_ids(case))
     case = replace(case, target=target)
     is_open = current.is_rolling_to(service.id)

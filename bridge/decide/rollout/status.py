@@ -248,9 +248,7 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     leaving = {name for name, binding in bindings.items() if binding.back and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
     if not staying:
-        # An operator may roll back an update that Swarm is still carrying out (I7).
-        by_operator = all(change.version.rolled_back for change in status.changes)
-        in_flight = rollout.updating and by_operator
+        in_flight = _rejected_update_goes_on(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
 
     forward = [change for change in staying if not bindings[change.secret].back]
@@ -264,6 +262,14 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     if status.baked_at is not None:
         return _report_baking(rollout, staying, status.baked_at)
     return _report_progressing(rollout, forward)
+
+
+def _rejected_update_goes_on(rollout: ServiceRollout) -> bool:
+    """Return whether Swarm still rolls out what an operator or another service rejected (I7)."""
+    changes = rollout.status.changes
+    by_operator = all(change.version.rolled_back for change in changes)
+    has_failed = not by_operator and bool(_failure_message(rollout, changes))
+    return rollout.updating and not has_failed
 
 
 def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:

@@ -27,6 +27,8 @@ from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
+from bridge.model.swarm.task_history import CRASHES, RECOVERED
+from bridge.model.text.times import moment
 
 
 class Blameless(Enum):
@@ -111,8 +113,12 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
         return False  # a version gets one try alone, and no more (I11)
     versions = rollout.bindings[version.secret].target.mirrors
     never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
-    if not (never_baked or _unhealthy_before(failure, version)):
+    if not (never_baked or _unhealthy_before(failure, version) or _crashed_before(failure)):
         return False
+    return _other_secret_waits(rollout, version)
+
+
+def _other_secret_waits(rollout: ServiceRollout, version: SecretVersion) -> bool:
     for name, binding in rollout.bindings.items():
         is_waiting = (binding.swap or _may_have_ended(binding)) and name != version.secret
         if is_waiting and not pause_of(rollout.context.swarm.pauses, name):
@@ -122,6 +128,15 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
 
 def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:
     return any(change.record.unhealthy for change in failure.changes)
+
+
+def _crashed_before(failure: Failure) -> bool:
+    """Return whether a task has lately crashed on the baseline: between crashes, all may be up."""
+    for change in failure.changes:
+        baseline, since = change.record.before_ids, moment(change.record.at) - RECOVERED
+        if baseline and any(failure.rollout.history.ended(CRASHES, after=since, having=baseline)):
+            return True
+    return False
 
 
 def _may_have_ended(binding: Binding) -> bool:
@@ -278,16 +293,12 @@ def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -
 
 
 def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:
-    """Give one try to the versions that the service failed on while it lacked a credential.
+    """Give one try to the versions that the service failed on while it lacked a working value.
 
     Args:
         change: A rollout that has just baked.
     """
-    leased, record = change.version.leased, change.record
-    if leased is None or record.back:
-        return
-    replaces_lost = not record.before_ids.isdisjoint(rollout.bindings[change.secret].target.ended)
-    if not (replaces_lost or leased.crashes or record.unhealthy):
+    if not _is_cure(rollout, change):
         return
     for binding in rollout.bindings.values():
         if binding.target.secret.leased or not binding.target.mirrors:
@@ -297,6 +308,19 @@ def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:
         if mark and mark.by == By.SERVICE and newest != binding.current:
             why = f"{mark.why}; the service has recovered on {change.version.docker_name}"
             records.quarantine(rollout, newest, By.SUSPECT, why)
+
+
+def _is_cure(rollout: ServiceRollout, change: SecretChange) -> bool:
+    """Return whether a rollout has replaced a value on which the service did not work."""
+    leased, record = change.version.leased, change.record
+    if record.back:
+        return False
+    if leased is None:
+        # A change waits for the bake of a rollback, so one that is still open had failed.
+        had_failed = record.unhealthy or any(other.record.back for other in rollout.status.changes)
+        return had_failed and not record.baked  # a value that it had before is nothing new
+    replaces_lost = not record.before_ids.isdisjoint(rollout.bindings[change.secret].target.ended)
+    return bool(replaces_lost or leased.crashes or record.unhealthy)
 
 
 def judge_swarm_rollback(rollout: ServiceRollout) -> None:
@@ -318,7 +342,21 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     is_worker = has_had_runs or service.declared == ServiceKind.WORKER
     if is_worker and run_has_ended(service, rollout.observed):
         start_error = WITHIN_MONITOR  # no task has failed, and Swarm would roll any version back
+    if not start_error:
+        changes += _excused_until(rollout, changes)
     judge(Failure(rollout, changes, why, reverted=True, start_error=start_error))
+
+
+def _excused_until(rollout: ServiceRollout, reverted: Sequence[SecretChange]) -> list[SecretChange]:
+    """Return the open rollouts whose verdict waited for a credential that has now been tried.
+
+    Swarm's rollback returns to the dead credential, which would excuse them for ever.
+    """
+    if not any(rollout.bindings[change.secret].has_ended for change in reverted):
+        return []
+    secrets = {change.secret for change in reverted}
+    others = (change for change in rollout.status.changes if change.secret not in secrets)
+    return [change for change in others if not (change.record.back or change.version.good)]
 
 
 def judge_cut_short(rollout: ServiceRollout) -> None:

@@ -131,10 +131,10 @@ def _best_available(
 def _readable_again(target: Target, context: Context) -> set[str]:
     """Return the ids of the removed versions whose bytes an alias can get from Vault.
 
-    Vault's current version is left out, since it is mirrored again.
+    Vault's current version is left out, since it is mirrored again, unless it is quarantined.
     """
     gone = (v for v in target.mirrors if v.is_gone and not v.leased)
-    former = (version for version in gone if version.identity != target.current)
+    former = (v for v in gone if v.identity != target.current or v.quarantined)
     return {version.id for version in former if not why_lacking(version, target, context)}
 
 

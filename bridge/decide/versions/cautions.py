@@ -15,15 +15,21 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
+from bridge.model.advice.spelling import Spelling
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.requests import Do, OperatorRequest, pause_of, way_to_resume
+from bridge.model.stored.requests import Do, OperatorRequest, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import BY_HAND
 
 
 def cautions(
-    name: str, request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
+    name: str,
+    request: OperatorRequest,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    *,
+    spelling: Spelling = Spelling.SHELL,
 ) -> Iterator[str]:
     """Yield warnings about the requests that a command cancels, and its surprising effects.
 
@@ -37,16 +43,16 @@ def cautions(
         yield f"This cancels `{command}` of {name}, which no bridge had carried out yet."
     pause = pause_of(swarm.pauses, name)
     if pause and request.do not in (Do.RESUME, Do.ROLLBACK, Do.FORGET):
-        resume = way_to_resume(name, swarm.pauses)
+        resume = spelling.resume(name, swarm.pauses)
         effect = "No new credential is made" if request.do == Do.ROTATE else "No service is rolled"
-        yield f"{name} is {pause.text}. {effect} before `{resume}`."
+        yield f"{name} is {pause.text}. {effect} before {resume}."
     if request.do == Do.ROTATE and request.at_once and not request.first:
         yield from _down_node_cautions(name, versions, swarm)
     if request.do == Do.ROLLBACK:
         yield from _rollback_cautions(chosen(versions, request), swarm)
         yield from _former_issuer_cautions(chosen(versions, request), versions)
     elif request.do in (Do.RESUME, Do.RETRY):
-        yield from what_stays(request, versions, swarm)
+        yield from what_stays(request, versions, swarm, spelling=spelling)
 
 
 def way_back(
@@ -141,7 +147,11 @@ def _former_issuer_cautions(
 
 
 def what_stays(
-    request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
+    request: OperatorRequest,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    *,
+    spelling: Spelling = Spelling.SHELL,
 ) -> Iterator[str]:
     """Yield why the newest version stays withheld or quarantined, with the command to lift it."""
     newest = next((version for version in versions if not version.outlived), None)
@@ -158,12 +168,12 @@ def what_stays(
     if failed:
         yield (
             f"{newest.docker_name} stays set aside for {_service_names(failed, swarm)} after a"
-            f" failure: `vault-bridge retry {newest.secret}` tries it again."
+            f" failure: {spelling.command('retry', newest.secret)} tries it again."
         )
     if len(failed) < len(remaining):
         yield (
             f"{newest.docker_name} stays set aside by an operator:"
-            f" `vault-bridge resume {newest.secret}` releases it."
+            f" {spelling.command('resume', newest.secret)} releases it."
         )
 
 
@@ -199,6 +209,8 @@ def resumption(
     request: OperatorRequest,
     by_secret: Mapping[str, Sequence[SecretVersion]],
     swarm: SwarmView,
+    *,
+    spelling: Spelling = Spelling.SHELL,
 ) -> Resumption:
     """Return the pauses or rollbacks that ``resume`` lifts, and the lines to print.
 
@@ -215,19 +227,22 @@ def resumption(
     state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
     if paused or state_is_lost:
         # Rollbacks stay in force: the pause may hold the very one that the operator waits for.
-        lines = (_pause_line(name, swarm), *_rollback_lines(name, rolled_back, quarantined))
+        rollbacks = _rollback_lines(name, rolled_back, quarantined, spelling)
+        lines = (_pause_line(name, swarm, spelling), *rollbacks)
         return Resumption(lines, pauses=tuple(n for n in swarm.pauses if name in ("", n)))
     if rolled_back:
-        summary = _pause_line(name, swarm)
+        summary = _pause_line(name, swarm, spelling)
         if quarantined:
             summary = f"No longer set aside by an operator: {quarantined}."
         warnings: list[str] = []
         for secret_name in rolled_back:
-            warnings += cautions(secret_name, request, by_secret[secret_name], swarm)
+            warnings += cautions(
+                secret_name, request, by_secret[secret_name], swarm, spelling=spelling
+            )
         return Resumption((summary, *warnings), released=rolled_back)
     if not name:
         return Resumption(("No secret is paused or rolled back.",))
-    stays = what_stays(request, by_secret[name], swarm)
+    stays = what_stays(request, by_secret[name], swarm, spelling=spelling)
     return Resumption((f"{name} is neither paused nor rolled back.", *stays))
 
 
@@ -236,16 +251,22 @@ def _releasable_names(versions: Iterable[SecretVersion]) -> str:
     return ", ".join(version.docker_name for version in versions if lifted(version, Do.RESUME))
 
 
-def _pause_line(name: str, swarm: SwarmView) -> str:
+def _pause_line(name: str, swarm: SwarmView, spelling: Spelling) -> str:
     """Say whether rollouts continue; a pause of all secrets cannot be lifted for only one."""
-    if name and "" in swarm.pauses:
+    if not swarm.has_state:
         return (
-            f"All secrets are still {swarm.pauses[''].text}; `vault-bridge resume` lifts the pause."
+            "The rolls of all secrets continue."
+            " The state config was gone: repeat any `pause` that it had."
         )
+    if name and "" in swarm.pauses:
+        resume = spelling.command("resume")
+        return f"All secrets are still {swarm.pauses[''].text}; {resume} lifts the pause."
     return f"The rolls of {name or 'all secrets'} continue."
 
 
-def _rollback_lines(name: str, rolled_back: Sequence[str], quarantined: str) -> tuple[str, ...]:
+def _rollback_lines(
+    name: str, rolled_back: Sequence[str], quarantined: str, spelling: Spelling
+) -> tuple[str, ...]:
     """Describe the rollbacks that stay in force after a pause is lifted.
 
     Args:
@@ -256,7 +277,7 @@ def _rollback_lines(name: str, rolled_back: Sequence[str], quarantined: str) -> 
     if not rolled_back:
         return ()
     stays = f" Still set aside: {quarantined}." if quarantined else ""
-    command = f"vault-bridge resume {name}".rstrip()
+    command = spelling.command("resume", name)
     return (
-        f"The rollback of {', '.join(rolled_back)} goes on.{stays} Another `{command}` undoes it.",
+        f"The rollback of {', '.join(rolled_back)} goes on.{stays} Another {command} undoes it.",
     )

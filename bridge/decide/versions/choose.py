@@ -166,19 +166,6 @@ def _creations(targets: Iterable[Target], context: Context) -> tuple[Chain, ...]
 # --- missing in Vault -----------------------------------------------------------------------------
 
 
-_DOUBTFUL = frozenset(
-    (
-        Reason.PATH_MISSING,
-        Reason.MOUNT_MISSING,
-        Reason.NAMESPACE_MISSING,
-        Reason.VERSION_WENT_BACK,
-        Reason.ROLE_MISSING,
-    )
-)
-
-
-_GONE = _DOUBTFUL | {Reason.PERMISSION_DENIED}
-
 MANY = 3
 """If this many secrets are missing, and at least half of all, Vault as a whole is at fault."""
 

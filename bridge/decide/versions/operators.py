@@ -218,11 +218,12 @@ def _rollback(
             f"{Reason.CREDENTIAL_ENDED}: the credential of generation {request.to} is no longer"
             " valid"
         )
-    if (
-        target.deletion_of(rollback_target) == Deletion.DESTROYED
-        and request.deletion != Deletion.DESTROYED
-    ):
+    # The command goes by the labels, so the operator may not have known of a recent deletion.
+    deletion = target.deletion_of(rollback_target)
+    if deletion == Deletion.DESTROYED and request.deletion != Deletion.DESTROYED:
         return destroyed_message(rollback_target)
+    if deletion == Deletion.DELETED and not request.deletion:
+        return f"version {request.to} is deleted in Vault"
     why = "an operator rolled back" + (f": {request.why}" if request.why else "")
     notes = list(_allow_withheld(target, rollback_target, request))
     notes += [

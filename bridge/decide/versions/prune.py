@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.versions.commands import former_of
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.configuration.desired import Retain
@@ -72,7 +73,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
-    kept |= _still_valid(target) | _newest_good(target)
+    kept |= _still_valid(target) | _newest_good(target) | _default_of_rollback(target, retain)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -102,6 +103,14 @@ def _newest_good(target: Target) -> set[str]:
     if version is None or not is_usable(version, Purpose.ROLLOUT, target.facts_of(version)):
         return set()
     return {version.id}
+
+
+def _default_of_rollback(target: Target, retain: Retain) -> set[str]:
+    """Return the id of the command's target: deleted versions may fill ``retain.versions``."""
+    if retain.versions <= 1:
+        return set()
+    former = former_of(target.mirrors, facts_of=target.facts_of)
+    return {former.id} if former else set()
 
 
 def _still_valid(target: Target) -> set[str]:

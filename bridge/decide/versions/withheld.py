@@ -110,7 +110,7 @@ EXCEPTIONS: Mapping[tuple[Cause, Purpose], Callable[[SecretVersion, Facts], bool
 def withheld(version: SecretVersion, purpose: Purpose, facts: Facts | None = None) -> Cause | None:
     """Return the first cause that keeps a version from tasks; None if it may reach them."""
     facts = facts or Facts()
-    for cause in _causes(version, facts):
+    for cause in _causes(version, purpose, facts):
         is_excepted = EXCEPTIONS.get((cause, purpose))
         if is_excepted is None or not is_excepted(version, facts):
             return cause
@@ -132,9 +132,10 @@ def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
     return Deletion.NONE if deletion == version.allowed else deletion
 
 
-def _causes(version: SecretVersion, facts: Facts) -> Iterator[Cause]:
-    known_deletion = version.deletion if facts.deletion is None else facts.deletion
-    deletion = effective_deletion(version, known_deletion)
+def _causes(version: SecretVersion, purpose: Purpose, facts: Facts) -> Iterator[Cause]:
+    deletion = version.deletion if facts.deletion is None else facts.deletion
+    if purpose != Purpose.COMMAND:  # an earlier `--to` does not speak for this operator
+        deletion = effective_deletion(version, deletion)
     if deletion == Deletion.DESTROYED:
         yield Cause.DESTROYED
     if deletion == Deletion.DELETED:

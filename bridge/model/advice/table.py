@@ -48,7 +48,9 @@ _TEMPLATE = Step("correct the template", kinds=ISSUED)
 _JSON = Step("change the format", Setting("format", "json"))
 _RETRY = Step("retry", Command("retry"), when="the service was at fault and is fixed")
 _RENDER = Step(
-    "deploy with the names that this prints", _bridge("render"), page="how-to/deploy-a-stack.md"
+    "deploy with the names that this prints",
+    _bridge("render", "STACK_FILE"),
+    page="how-to/deploy-a-stack.md",
 )
 GIVE_ALIAS = Step("give the secret an alias", ALIAS)
 _NAME_ALIAS = Step("let the stack's file name the alias", then=True)
@@ -97,7 +99,7 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.PATH_MISSING: (_NEW_VERSION, CORRECT_PATH),
     Reason.NO_VERSION: (Step("write a version", Write()),),
     Reason.VERSION_DELETED: (
-        Step("restore the version", Undelete(), kinds=("kv",)),
+        Step("restore the version", Undelete(), when="it was deleted by mistake", kinds=("kv",)),
         replace(_NEW_VERSION, action=Write(corrects=True)),
     ),
     Reason.VERSION_DESTROYED: (_NEW_VERSION,),
@@ -338,7 +340,11 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.SET_ASIDE: (
         _CORRECT,
         Step("leave the services where they are", Wait(), kinds=ISSUED),
-        Step("resume it", Command("resume"), when="it was rolled back by mistake"),
+        Step(
+            "resume it",
+            Command("resume"),
+            when="it was rolled back by mistake, or `adopt` set it aside",
+        ),
         ROTATE,
     ),
     Reason.NEEDS_APPROVAL: (

@@ -22,6 +22,14 @@ class Health:
     message: str
 
 
+@dataclass(frozen=True, slots=True)
+class Ailment:
+    """The state of a bridge that a restart would help, such as ``stuck``, and its cause."""
+
+    state: str
+    cause: str
+
+
 STUCK = 180.0
 """Seconds without a heartbeat, beyond the planned pause, after which a bridge counts as stuck.
 
@@ -65,17 +73,10 @@ def judge(vitals: Vitals, age: float) -> Health:
     Args:
         age: Seconds since the last heartbeat.
     """
+    if ailment := ailment_of(vitals, age):
+        return Health(healthy=False, message=f"{ailment.state}: {ailment.cause}")
     if vitals.outage and vitals.outage.renews:
-        # However long the cycle hangs: a restarted bridge would not know these leases.
         return Health(healthy=True, message=f"waits, and renews leases: {vitals.trouble}")
-    if age > vitals.pause + STUCK:
-        return Health(
-            healthy=False,
-            message=f"stuck: no sign of life for {age:.0f} s, and the next one was due after"
-            f" {vitals.pause:.0f} s",
-        )
-    if vitals.unfit:
-        return Health(healthy=False, message=f"unfit: {vitals.unfit}")
     if vitals.trouble:
         prefix = "" if vitals.cycles else "no cycle has run yet: "
         return Health(healthy=True, message=f"waits: {prefix}{vitals.trouble}")
@@ -88,6 +89,18 @@ def judge(vitals: Vitals, age: float) -> Health:
     return Health(healthy=True, message="; ".join(parts))
 
 
+def ailment_of(vitals: Vitals, age: float) -> Ailment | None:
+    """Return why a bridge is unhealthy, ``age`` seconds after its heartbeat; None if it is not."""
+    if vitals.outage and vitals.outage.renews:
+        return None  # however long the cycle hangs: a restarted bridge would not know these leases
+    if age > vitals.pause + STUCK:
+        due = f"the next one was due after {vitals.pause:.0f} s"
+        return Ailment("stuck", f"no sign of life for {age:.0f} s, and {due}")
+    if vitals.unfit:
+        return Ailment("unfit", vitals.unfit)
+    return None
+
+
 def is_first_look(view: VaultView) -> bool:
     """Return whether the first read of Vault has produced neither an answer nor an error yet."""
     return bool(view.paths) and all(document == NOT_YET for document in view.paths.values())
@@ -98,12 +111,17 @@ def words_of_vault(view: VaultView) -> str:
 
     Errors of single paths are left to ``status``.
     """
+    if outage := vault_outage(view):
+        return f"Vault cannot be used: {outage.message}"
+    return "the first look at Vault is under way" if is_first_look(view) else ""
+
+
+def vault_outage(view: VaultView) -> Unreadable | None:
+    """Return the error that makes all of Vault unusable, if there is one."""
     errors = [
         result for result in view.paths.values() if isinstance(result, Unreadable) and result.away
     ]
     outage = next((result for result in errors if result.everywhere), None)
     if outage is None and errors and len(errors) == len(view.paths):
         outage = next((result for result in errors if result != NOT_YET), None)
-        if outage is None:
-            return "the first look at Vault is under way"
-    return f"Vault cannot be used: {outage.message}" if outage else ""
+    return outage

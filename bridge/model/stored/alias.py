@@ -15,6 +15,9 @@ from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, INSTANCE, LAYOUT,
 
 _STACK_LABELS = "com.docker.stack."
 
+_MOST_RECORDED = 200
+"""Most aliases that a version records; only repeated rollbacks give it several."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Alias:
@@ -72,6 +75,11 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
         return {str(alias_id): str(file) for alias_id, file in json.loads(label).items()}
     except (ValueError, AttributeError):
         return {}
+
+
+def former_aliases_label(recorded: Mapping[str, str], new: Mapping[str, str]) -> str:
+    """Return the ``aliased`` label with further aliases; both arguments map ids to files."""
+    return json.dumps(dict([*recorded.items(), *new.items()][-_MOST_RECORDED:]))
 
 
 def labels_of_others(labels: Mapping[str, str]) -> dict[str, str]:

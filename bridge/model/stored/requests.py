@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from bridge.model.advice.spelling import Spelling
 from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
 from bridge.model.versions.source import BY_HAND, Identity
 
@@ -288,8 +289,8 @@ def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
 
 
 def way_to_resume(name: str, pauses: Mapping[str, Pause]) -> str:
-    """Return the command that resumes a secret. A global pause can only be lifted for all."""
-    return "vault-bridge resume" if "" in pauses else f"vault-bridge resume {name}"
+    """Return the command that resumes a secret, for a shell."""
+    return Spelling.SHELL.resume(name, pauses).strip("`")
 
 
 def read_wishes(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:

@@ -2,7 +2,8 @@
 
 For each configured secret:
 
-1. **Swap.** A service that has one of its Docker secrets may get another in the same file.
+1. **Swap.** A service that has one of its Docker secrets may get another in the same file. Of a
+   Docker secret that was removed, only the name tells whose it was.
 2. **Add or edit.** A mapped service may get files whose every field is the configured, the present
    or the default one.
 3. **Take away.** A mapped service, or one in a rollout, may lose its files. A mapped one may also
@@ -25,7 +26,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Reference
 from bridge.model.swarm.spec import Raw, edited_file, new_file
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import is_hand_made
+from bridge.model.versions.names import is_hand_made, is_version_name
 
 
 def secret_of(labels: Mapping[str, str], instance: str) -> str | None:
@@ -58,7 +59,11 @@ class Allowance:
         names = {self.secret.name}
         # The files of a renamed secret are one version, and leave together.
         names.update(filter(None, map(self._secret_of, filter(self._precedes, self.present))))
-        return [ref for ref in self.present if self._secret_of(ref) in names or self._precedes(ref)]
+        return [
+            ref
+            for ref in self.present
+            if self._secret_of(ref) in names or self._precedes(ref) or self._was_removed(ref)
+        ]
 
     @cached_property
     def recorded(self) -> list[Reference]:
@@ -99,6 +104,13 @@ class Allowance:
         if len(self.files) > 1:  # in a list, an entry without a target means the default one
             targets.update(self.secret.names.values())
         return self._secret_of(reference) is not None and reference.target in targets
+
+    def _was_removed(self, reference: Reference) -> bool:
+        """Return whether a reference is to a version that is gone, as after Swarm's rollback."""
+        if reference.secret_id in self.docker_secrets:
+            return False
+        names = self.secret.names.values()
+        return any(is_version_name(name, reference.secret_name) for name in names)
 
     def _secret_of(self, reference: Reference) -> str | None:
         return secret_of(self._labels(reference), self.instance)

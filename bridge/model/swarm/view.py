@@ -198,6 +198,10 @@ class SwarmView:
         request = self.wishes.get(name)
         return request if request and request.do == do and not request.refused else None
 
+    def has_lost_state(self, instance: str) -> bool:
+        """Return whether the state config is missing, although the instance has versions."""
+        return not self.has_state and any(version.instance == instance for version in self.mirrors)
+
     def mirrors_of(self, instance: str, name: str) -> tuple[SecretVersion, ...]:
         """Return the versions of one secret, from any source, newest first."""
         return self._versions_by_name.get((instance, name), ())
@@ -451,8 +455,13 @@ class SwarmView:
 
     @cached_property
     def back_ids(self) -> frozenset[str]:
-        """Ids of the Docker secrets that a rollback by the bridge or by Swarm may restore."""
-        return self.before_ids.union(*(service.returns_to for service in self.services))
+        """Ids of the Docker secrets that a rollback by the bridge or by Swarm may restore.
+
+        No task can start on a credential whose Docker secrets were removed, so it is left out.
+        """
+        ids = self.before_ids.union(*(service.returns_to for service in self.services))
+        versions = filter(None, map(self.mirror_by_id.get, ids))
+        return ids - {version.id for version in versions if version.leased and version.is_gone}
 
     @cached_property
     def identities_in_use(self) -> frozenset[Identity]:

@@ -65,6 +65,12 @@ def names_of(name: str, identity: Identity, remade: int = 0) -> tuple[str, ...]:
     return tuple(dict.fromkeys((*first, *(f"{plain}_{suffix}" for suffix in suffixes))))
 
 
+def is_version_name(name: str, docker_name: str) -> bool:
+    """Return whether a Docker secret has one of the names that ``names_of`` gives to ``name``."""
+    pattern = rf"{re.escape(name)}_v[0-9]+(_[a-z2-7]{{1,{_SUFFIX_LENGTH}}})?"
+    return re.fullmatch(pattern, docker_name) is not None
+
+
 def suffix_of(*parts: str) -> str:
     """Return a short digest in lower-case letters and digits, since names are case-insensitive."""
     digest = hashlib.sha256("\n".join(parts).encode()).digest()

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bridge import encode
+from bridge.model.advice.step import Setting
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import EVENTS, EVERY_LINE, Event
 from bridge.report.remedies import remedy
@@ -43,8 +44,12 @@ _OMITTED_FIELDS = frozenset(EVERY_LINE) | {
 }
 """Fields that the sentence already contains, or that only programs need."""
 
+_Configured = Mapping[str, Sequence[Setting]]
 
-def brief(kinds: Mapping[str, str], *, table: bool) -> Callable[[Mapping[str, Any]], str]:
+
+def brief(
+    kinds: Mapping[str, str], *, table: bool, configured: _Configured | None = None
+) -> Callable[[Mapping[str, Any]], str]:
     """Return a formatter that turns a log line into a sentence, or into "" to suppress it.
 
     A repeated failure, such as a credential that the database refuses on each attempt, is shown
@@ -53,6 +58,7 @@ def brief(kinds: Mapping[str, str], *, table: bool) -> Callable[[Mapping[str, An
     Args:
         kinds: Source type by secret name, see ``DesiredSecret.kind``.
         table: Whether a table of all secrets follows at the end.
+        configured: The settings that each secret has already, and that are not advised.
     """
     hidden = _IN_LIVE_LINES | _IN_TABLE if table else _IN_LIVE_LINES
     last_by_secret: dict[str, str] = {}
@@ -64,7 +70,7 @@ def brief(kinds: Mapping[str, str], *, table: bool) -> Callable[[Mapping[str, An
         quiet = line["level"] == "info" and not is_notable
         if quiet or event in hidden:
             return ""
-        text, secret = _sentence(event, line, kinds), str(line.get("secret", ""))
+        text, secret = _sentence(event, line, kinds, configured or {}), str(line.get("secret", ""))
         is_repeat = bool(secret) and last_by_secret.get(secret) == text
         last_by_secret[secret] = text
         return "" if is_repeat else text
@@ -72,7 +78,9 @@ def brief(kinds: Mapping[str, str], *, table: bool) -> Callable[[Mapping[str, An
     return write
 
 
-def _sentence(event: Event, line: Mapping[str, Any], kinds: Mapping[str, str]) -> str:
+def _sentence(
+    event: Event, line: Mapping[str, Any], kinds: Mapping[str, str], configured: _Configured
+) -> str:
     subject = " on ".join(str(line[key]) for key in ("secret", "service") if line.get(key))
     message = str(line.get("message") or EVENTS[event].meaning)
     message = f"{subject}: {message}" if subject else f"{message[:1].upper()}{message[1:]}"
@@ -83,5 +91,6 @@ def _sentence(event: Event, line: Mapping[str, Any], kinds: Mapping[str, str]) -
     advice = ""
     if event in _WITH_REMEDY and line.get("secret"):
         reason, name = Reason(line["reason"]), str(line["secret"])
-        advice = remedy(reason, name, str(line.get("service", "")), kind=kinds.get(name, ""))
+        service, settings = str(line.get("service", "")), configured.get(name, ())
+        advice = remedy(reason, name, service, kind=kinds.get(name, ""), configured=settings)
     return f"{sentence}\n  To do: {advice}" if advice else sentence

@@ -10,7 +10,7 @@ from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_AWAY, Reason
 from bridge.model.reporting.outage import Outage
-from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
+from bridge.model.reporting.vitals import ailment_of, is_first_look, vault_outage, words_of_vault
 from bridge.report.http.answers import Known
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import ago, count, exact, span, until
@@ -31,11 +31,10 @@ class Headline:
 
 def headline(bridge_state: Known, rows: Sequence[Row]) -> Headline:
     """Return the headline, which the most urgent problem determines."""
-    health = judge(bridge_state.vitals, bridge_state.age)
-    if not health.healthy:
-        state, _, cause = health.message.partition(": ")
+    if ailment := ailment_of(bridge_state.vitals, bridge_state.age):
+        cause = ailment.cause
         text = f"{cause[:1].upper()}{cause[1:]}. Restart it. Services keep what they have."
-        return Headline(Tone.BAD, f"This bridge is {state}.", text)
+        return Headline(Tone.BAD, f"This bridge is {ailment.state}.", text)
     if outage := bridge_state.vitals.outage:
         text = "The swarm cannot be used. No credential can be replaced."
         return Headline(Tone.BAD, text, describe_outage(outage))
@@ -144,13 +143,11 @@ def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
 
 
 def _cycle_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
-    vault_error = words_of_vault(world.vault)
-    if vault_error and not is_first_look(world.vault):
+    if outage := vault_outage(world.vault):
         refused = world.vault.login_refused
         reason = Reason.LOGIN_REFUSED if refused else Reason.VAULT_UNREACHABLE
         title = "Vault refuses the login" if refused else "Vault gives no usable answer"
-        message = vault_error.removeprefix("Vault cannot be used: ")
-        text = f"{message}. {first_expiry}" if first_expiry else message
+        text = f"{outage.message}. {first_expiry}" if first_expiry else outage.message
         yield Banner(Tone.BAD, title, text, remedy(reason, "", kind=""))
     if pause := world.swarm.pauses.get(""):
         text = f"All rolls are {pause.text}"

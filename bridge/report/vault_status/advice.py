@@ -106,7 +106,9 @@ class VaultReader:
         # Every job and missing service is an obstacle, so those steps include the cause's own.
         is_obstacle = cause in (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
         if (is_obstacle or not is_stuck) and (obstacle_steps := one_after_another(awaited)):
-            return self._worded(obstacle_steps, None)
+            is_warned = cause is not None and cause.family == Family.DEPLOY
+            warning_steps = steps if is_warned else ()
+            return self._worded(one_after_another((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
             return self._worded(steps_for_unchecked(condition), None)
         return self._worded(steps, cause)

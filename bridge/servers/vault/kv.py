@@ -104,7 +104,7 @@ class Kv:
         return self.unversioned(path) or VaultRefused(
             Reason.PATH_MISSING,
             f"there is nothing at {path} in Vault",
-            hint=self._suggest_path(path) or "write a version, or correct `path`",
+            hint=self._suggest_path(path) or "correct `path`, or write a version",
         )
 
     def unversioned(self, path: Source) -> VaultRefused | None:

@@ -21,6 +21,7 @@ from bridge.operate import follow as follow_wish
 from bridge.operate import requests
 from bridge.operate.follow import NotFollowed
 from bridge.operate.requests import Operator, WishRefused
+from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
 from tests.support.builders import desired_of, generation_secret, leased
 from tests.support.fakes import Clock, FakeSwarm
@@ -194,7 +195,9 @@ def test_revoke_first_is_refused_during_a_pause(paused: str) -> None:
     swarm = FakeSwarm(Clock())
     generation = generation_secret(1)
     swarm.create_secret(generation.name, Concealed(b"x"), generation.labels)
-    operator = Operator(cast("Swarm", swarm), desired_of(secrets=[leased("api")]))
+    desired = desired_of(secrets=[leased("api")])
+    write_state(cast("Swarm", swarm), desired.instance, {}, {})
+    operator = Operator(cast("Swarm", swarm), desired)
     operator.pause(paused, "a freeze")
     with pytest.raises(WishRefused, match="a freeze") as refused:
         operator.rotate("db", "", at_once=False, first=True)

@@ -22,7 +22,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.window import Window
 from bridge.model.content.payload import Concealed
-from bridge.model.cycle.actions import MintGeneration, SwitchAlias, TendGeneration
+from bridge.model.cycle.actions import Annotate, MintGeneration, SwitchAlias, TendGeneration
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
@@ -30,8 +30,10 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Adopted
 from bridge.model.swarm.service import Kind
+from bridge.model.versions.labels import ALIASED
 from bridge.operate.requests import Operator
 from bridge.report.vault_status.verdict import Goal
+from bridge.servers.label_writes import write_labels
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import Bench
 from tests.model.status import Status
@@ -450,12 +452,34 @@ def test_no_alias_gets_other_bytes_than_its_version_has(change):
     assert any("than the configuration has now" in hold.message for hold in stack.plan.holds)
 
 
+def test_an_alias_of_an_earlier_release_is_recorded_without_a_restart():
+    stack = Stack()
+    write_labels(stack.swarm, stack.id_of("db_v1"), {ALIASED: "{}"})
+    tasks = {task["ID"] for task in stack.swarm.tasks()}
+    stack.cycles_come_to_rest()
+    assert stack.id_of("db") in stack.version("db_v1").former_aliases
+    assert {task["ID"] for task in stack.swarm.tasks()} == tasks
+
+
+def test_an_alias_is_not_removed_before_its_version_has_recorded_it():
+    generations = generation_secret(1), generation_secret(2)
+    plan = issued(*generations, alias_of="db_v1", on="db_v2", values=("db_v2",), recorded=False)
+    assert not switched(plan)
+    assert [note.docker_name for note in actions_of(plan, Annotate) if ALIASED in note.put] == [
+        "db_v1"
+    ]
+
+
 # --- credentials that Vault issues once -----------------------------------------------------------
 
 
-def issued(*generations, alias_of=None, on, values=(), others=()):
+def issued(*generations, alias_of=None, on, values=(), others=(), recorded=True):
     secrets = list(generations)
     if alias_of:
+        record = {ALIASED: '{"id-db": ""}'} if recorded else {}
+        secrets = [
+            replace(s, labels=s.labels | record) if s.name == alias_of else s for s in secrets
+        ]
         labels = alias_labels("default", "db", "", f"id-{alias_of}")
         secrets.append(DockerSecret("id-db", "db", NOW, labels))
     desired = desired_of(secrets=[replace(leased("api"), aliases=(("", "db"),))])

@@ -353,6 +353,77 @@ def test_a_lost_state_config_is_reported_before_any_rollout_is_due():
     assert shop.condition.state == State.SYNCED
 
 
+COMMANDS = {
+    "pause": lambda operator: operator.pause("other", ""),
+    "approve": lambda operator: operator.approve("db", "", all_waves=True),
+    "adopt": lambda operator: operator.adopt({"other": []}, ""),
+    "resync": lambda operator: operator.resync("other", ""),
+}
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_no_command_but_resume_lets_rollouts_go_on_after_the_state_is_lost(command):
+    shop = Shop()
+    (secret,) = shop.desired.secrets
+    desired = replace(shop.desired, secrets=(secret, replace(secret, name="other", aliases=())))
+    operator = Operator(shop.swarm, desired, clock=shop.clock)
+    before = shop.passwords
+    operator.pause("db", "")
+    shop.rotate("p2")
+    shop.swarm.remove_configs()
+
+    reply = COMMANDS[command](operator)
+    shop.seconds_pass(30)
+    assert shop.passwords == before
+    assert "`vault-bridge resume`" in reply
+    operator.resume("", "")
+    shop.seconds_pass(30)
+    assert shop.passwords == {"p2"}
+
+
+def test_a_rollback_is_carried_out_although_the_state_is_lost():
+    shop = Shop()
+    before = shop.passwords
+    shop.rotate("p2")
+    shop.swarm.remove_configs()
+    Operator(shop.swarm, shop.desired, clock=shop.clock).rollback("db", None, "")
+    shop.seconds_pass(30)
+    assert shop.passwords == before
+    assert shop.look().pauses.keys() == {""}
+
+
+def test_nothing_is_revoked_first_while_a_lost_state_holds_the_replacement():
+    shop = LeasedShop()
+    shop.swarm.remove_configs()
+    operator = Operator(shop.swarm, shop.desired, clock=shop.clock)
+    with pytest.raises(WishRefused):
+        operator.rotate("db", "", at_once=True, first=True)
+    assert not shop.look().has_state
+
+
+def test_a_rollback_outlasts_a_clean_up_before_the_next_cycle():
+    shop = Shop()
+    before = shop.passwords
+    operator = Operator(shop.swarm, shop.desired, clock=shop.clock)
+    operator.pause("db", "")
+    shop.rotate("p2")
+    operator.rollback("db", 1, "")
+    shop.cycle()
+    shop.clean_up(stopped=True)
+    operator.resume("db", "")
+    shop.cycles_come_to_rest()
+    assert shop.passwords == before
+
+
+def test_a_number_outlasts_a_clean_up_before_the_next_cycle():
+    shop = LeasedShop()
+    shop.write("")
+    while "db_v2" not in shop.names:
+        shop.cycle()
+    shop.clean_up(stopped=True)
+    assert shop.numbers == ["1", "2", "3"]
+
+
 @pytest.mark.parametrize("write", range(3, 11))
 def test_labels_of_others_outlast_a_switch_that_is_cut_short(write):
     shop = Shop()

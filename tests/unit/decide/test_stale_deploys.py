@@ -10,6 +10,7 @@ import yaml
 
 from bridge.decide.forecast import foresee
 from bridge.errors import Exit
+from bridge.model.advice.step import Step
 from bridge.model.configuration.desired import FileFields
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.cycle.actions import Annotate
@@ -17,8 +18,11 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import Event
+from bridge.model.stored.alias import alias_labels
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.by_version import by_version
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import ALLOWED, DELETION, DEPLOY, ENDED, GOOD, ROLL, UNUSED
@@ -26,6 +30,7 @@ from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import facts_of
 from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
 from bridge.report.status.exits import exit_code
+from bridge.report.vault_status.advice import VaultReader
 from bridge.report.vault_status.documents import SECRETS
 from bridge.report.vault_status.projection import project
 from tests.support.builders import (
@@ -297,6 +302,33 @@ def test_an_alias_is_advised_only_if_the_secret_has_none(has_alias):
     advice = next_step(shop.plan.conditions[0], cause=Reason.STALE_DEPLOY)
     assert "name the alias" in advice
     assert ("`alias: true`" in advice) is not has_alias
+
+
+def test_a_deploy_that_names_the_alias_ends_the_warning_for_good():
+    shop = Shop()
+    shop.desired = ALIASED
+    shop.deploy()
+    assert shop.cycle() == [STALE]
+    shop.repair()
+    alias = DockerSecret("id-db", "db", ROTATED, alias_labels("default", "db", "", "id-db_v2"))
+    shop.former = alias
+    shop.update("db", UpdateState.COMPLETED, shop.now - 20)
+    shop.cycle()
+    world = replace(shop.world, swarm=by_version(shop.world.swarm))
+    shop.plan = plan_of(shop.desired, world, now=shop.now)
+    assert shop.standing == WELL
+    assert any(LABEL in note.drop for note in actions_of(shop.plan, Annotate))
+
+
+def test_a_job_does_not_hide_the_remedy_for_a_stale_deploy_in_vault():
+    shop = Shop()
+    shop.deploy()
+    shop.cycle()
+    shop.repair()
+    shop.cycle()
+    reader = VaultReader(shop.plan.conditions[0], shop.desired.secrets[0], None, None)
+    advice = reader.advice(set(), [(Step("run the job"),)]).to_do
+    assert advice.index("run the job") < advice.index("name the alias")
 
 
 def test_a_deploy_that_lacks_the_secret_is_reported_with_the_missing_lines():

@@ -280,3 +280,30 @@ def test_a_pending_rollback_that_came_later_is_not_cancelled(stack):
     stack.ask("rollback", None)
     assert stack.answers() == [(1, "refused")]
     assert stack.version("db_v2").rolled_back
+
+
+def _answer_to(stack, command, **fields):
+    number = stack.request(command, **fields)
+    stack.cycle()
+    return next(a.message for a in stack.look().vault_requests.answers if a.version == number)
+
+
+def test_an_answer_quotes_a_reason_as_it_was_written(stack):
+    reason = "no `vault-bridge retry db` without --reason"
+    _answer_to(stack, "pause", reason=reason)
+    assert reason in _answer_to(stack, "pause")
+
+
+@pytest.mark.parametrize(
+    ("paused", "command", "fields", "advised"),
+    [
+        ({}, "pause", {"secret": "db"}, "`command=resume secret=db`"),
+        ({}, "resume", {"secret": "db"}, "`command=resume` resumes all"),
+        ({}, "approve", {}, "`all_waves=true`"),
+        ({}, "resume", {"reason": "x" * 5000}, "`reason` has 5,000 characters"),
+        ({"secret": "db"}, "pause", {"secret": "db"}, "`command=resume secret=db` lifts"),
+    ],
+)
+def test_an_answer_advises_fields_of_a_request(stack, paused, command, fields, advised):
+    _answer_to(stack, "pause", **paused)
+    assert advised in _answer_to(stack, command, **fields)

@@ -349,3 +349,13 @@ def test_a_deleted_version_is_a_rollback_target_only_by_name() -> None:
         operator.rollback("db", None, "")
     assert "--to db_v1`" in refusal.value.hint
     assert "is deleted in Vault" in operator.rollback("db", "db_v1", "")
+
+
+def test_the_refusal_of_a_deleted_version_names_an_earlier_one() -> None:
+    retired = GOOD_ONE | {UNUSED: GOOD_ONE[GOOD]}
+    operator = _Scene(retired, GOOD_ONE | {DELETION: "deleted"}, {}).operator
+    with pytest.raises(WishRefused) as refusal:
+        operator.rollback("db", None, "")
+    assert "`vault-bridge rollback db --to 1`" in refusal.value.hint
+    assert "db_v2" not in refusal.value.hint
+    assert "to version 1 of db" in operator.rollback("db", 1, "")

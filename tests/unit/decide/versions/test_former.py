@@ -1,15 +1,30 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.decide.versions.commands import former_of
+from bridge.model.configuration.desired import Retain
+from bridge.model.cycle.actions import Annotate, RemoveSecret
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALLOWED, DELETION, FAILED, GOOD, UNUSED
 from bridge.report.next_step import next_step
-from tests.support.builders import desired_of, plan_of, secret_of, service_of, task_of, world_of
+from tests.support.builders import (
+    NOW,
+    actions_of,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    task_of,
+    world_of,
+)
 
 AT = "2026-11-01T00:00:00Z"
 
@@ -66,7 +81,7 @@ DELETED, UNUSED_SINCE = {DELETION: "deleted"}, {UNUSED: AT}
         (DELETED, UNUSED_SINCE, 1),  # services never had the second
         (DELETED | {GOOD: AT}, UNUSED_SINCE, None),  # the first was retired two rotations ago
         (UNUSED_SINCE | {GOOD: AT}, UNUSED_SINCE, 2),
-        (DELETED | {ALLOWED: "deleted"}, {}, 2),
+        (DELETED | {ALLOWED: "deleted"}, {}, 1),
     ],
 )
 def test_the_command_and_its_advice_agree_on_a_usable_target(second, first, expected):
@@ -79,3 +94,39 @@ def test_the_command_and_its_advice_agree_on_a_usable_target(second, first, expe
     (condition,) = plan_of(desired_of("api"), world).conditions
     advice = next_step(condition, cause=Reason.SERVICE_UNHEALTHY)
     assert ("`vault-bridge rollback db`" in advice) == (expected is not None)
+
+
+def _vault_with_a_deleted_second_version():
+    vault = document(3)
+    deleted = replace(vault.versions[2], deletion_time=NOW - 5)
+    return replace(vault, versions={**vault.versions, 2: deleted})
+
+
+@pytest.mark.parametrize(("known", "is_refused"), [("", True), ("deleted", False)])
+def test_a_rollback_to_a_deleted_version_needs_an_operator_who_knew_it(known, is_refused):
+    secrets = [secret_of(number, labels={GOOD: AT}) for number in (1, 2, 3)]
+    request = OperatorRequest(do=Do.ROLLBACK, at=AT, to=2, secret="db_v2", deletion=known)
+    vault, services = _vault_with_a_deleted_second_version(), [service_of("api", "db_v3")]
+    plan = plan_of(desired_of("api"), world_of(vault, secrets, services, wishes={"db": request}))
+    sets_aside = any(aside_label() in note.put for note in actions_of(plan, Annotate))
+    assert sets_aside != is_refused
+
+
+def test_a_deleted_version_does_not_push_the_rollback_target_out():
+    secrets = [
+        secret_of(1, labels={GOOD: AT} | UNUSED_SINCE),
+        secret_of(2, labels=DELETED | UNUSED_SINCE),
+        secret_of(3, labels={GOOD: AT}),
+    ]
+    world = world_of(_vault_with_a_deleted_second_version(), secrets, [service_of("api", "db_v3")])
+    assert not actions_of(plan_of(desired_of("api", retain=Retain()), world), RemoveSecret)
+
+
+def test_no_rollback_is_advised_to_the_version_that_services_have():
+    failed = {aside_label("id-api"): Quarantine(By.SERVICE, AT, "why").write()}
+    secrets = [secret_of(n, labels={GOOD: AT}) for n in (1, 2)] + [secret_of(3, labels=failed)]
+    world = world_of(document(3), secrets, [service_of("api", "db_v2")])
+    (condition,) = plan_of(desired_of("api"), world).conditions
+    advice = next_step(condition, cause=Reason.SERVICE_UNHEALTHY)
+    assert advice
+    assert "`vault-bridge rollback db`" not in advice

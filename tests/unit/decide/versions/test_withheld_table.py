@@ -42,7 +42,7 @@ FAVOURABLE = Facts(service_id="api", had_it=True, is_everywhere=True)
         (version(), replace(FAVOURABLE, ended=True), set()),
         (DESTROYED, Facts(had_it=True), set()),
         (DESTROYED, FAVOURABLE, {RENDER}),
-        (replace(DESTROYED, allowed=Deletion.DESTROYED), Facts(), set(Purpose)),
+        (replace(DESTROYED, allowed=Deletion.DESTROYED), Facts(), set(Purpose) - {COMMAND}),
         (replace(DESTROYED, allowed=Deletion.DELETED), Facts(), set()),
         (DELETED, Facts(), {DEPLOY}),
         (DELETED, FAVOURABLE, {ROLLBACK, RENDER, DEPLOY}),

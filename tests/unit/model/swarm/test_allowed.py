@@ -47,6 +47,14 @@ def test_any_service_may_swap_versions_in_the_same_file() -> None:
         assert not is_allowed([V1], [replace(V2, **change)], MAPPED)
 
 
+def test_a_version_that_was_removed_may_be_replaced_in_any_service() -> None:
+    assert is_allowed([reference("db_v7")], [V2])
+    assert is_allowed([reference("db_v7_k3qz")], [V2])
+    assert not is_allowed([reference("db_v7")], [])
+    for name in ("db_v9", "other_v7", "db_admin_v7"):
+        assert not is_allowed([reference(name)], [V2])
+
+
 @pytest.mark.parametrize("name", ["other", "db", "db_v9", "old_v1", "unknown"])
 def test_only_a_version_of_the_secret_may_take_its_place(name: str) -> None:
     assert not is_allowed([V1], [reference(name)], AT_DB)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from bridge.model.advice.table import ALIAS
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import EVENTS, Event
 from bridge.report.log.brief_lines import brief
@@ -69,3 +70,9 @@ def test_events_in_the_final_table_are_not_printed_earlier() -> None:
     assert brief({}, table=True)(HELD) == ""
     assert brief({}, table=True)(UNHEALTHY) == ""
     assert brief({}, table=True)(LISTENING) != ""
+
+
+def test_a_line_advises_no_key_that_is_set() -> None:
+    line = {**HELD, "reason": "ReleaseRolledBack"}
+    assert "`alias: true`" in brief({}, table=False)(line)
+    assert "`alias: true`" not in brief({}, table=False, configured={"db": [ALIAS]})(line)
