@@ -11,9 +11,8 @@ from tests.support.processes import eventually
 
 def _schedule(database, **schedules):
     for role, schedule in schedules.items():
-        path = f"{database.mount}/static-roles/{role}"
-        database.vault.put(path, username=database.prefix + role, rotation_schedule=schedule)
-        if "rotation_schedule" not in database.vault.get(path):
+        database.change_static_role(role, rotation_schedule=schedule)
+        if "rotation_schedule" not in database.vault.get(f"{database.mount}/static-roles/{role}"):
             pytest.skip("this server has no `rotation_schedule`")
 
 

@@ -10,6 +10,7 @@ import requests
 from psycopg.sql import SQL, Identifier, Literal
 
 from tests.support.postgres import Postgres
+from tests.support.processes import eventually
 from tests.support.vault import VaultServer
 
 Json = dict[str, Any]
@@ -156,6 +157,25 @@ class Database:
             rotation_period=rotation_period,
         )
         return user
+
+    def change_static_role(self, name: str, **settings: Any) -> None:
+        """Change a static role.
+
+        Every 5 s Vault takes a role out of its queue to see whether it is due, and refuses a change
+        that comes just then.
+        """
+
+        def is_changed() -> bool:
+            path = f"{self.mount}/static-roles/{name}"
+            try:
+                self.vault.put(path, username=self.prefix + name, **settings)
+            except requests.HTTPError as error:
+                if "queue is empty" not in error.response.text:
+                    raise
+                return False
+            return True
+
+        eventually(is_changed)
 
     def users(self) -> set[str]:
         """Return the users of dynamic and static roles that the server has."""

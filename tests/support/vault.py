@@ -50,7 +50,11 @@ class VaultApi:
         headers = {"X-Vault-Token": token or self.token}
         url = f"{self.address}/v1/{path}"
         answer = self._http.request(method, url, json=body, headers=headers, timeout=30)
-        answer.raise_for_status()
+        try:
+            answer.raise_for_status()
+        except requests.HTTPError as error:
+            error.add_note(answer.text)  # the status alone does not tell the cause
+            raise
         return answer.json() if answer.content else {}
 
     def put(self, path: str, **body: Any) -> Json:
