@@ -85,12 +85,16 @@ def test_healthy_services_are_rolled_back_in_turn() -> None:
 
 
 def test_failed_service_that_waits_for_the_next_version_is_not_in_flight() -> None:
-    """That version must pass the first wave. The failure is recorded once, not in every cycle."""
+    """That version must pass the first wave, and the service has no rollback target.
+
+    The failure is recorded once, not in every cycle.
+    """
     everywhere = {"vault-bridge.aside": Quarantine(By.FAILURE, "t", "it died").write()}
     api = service_of("api", "db_v2", **EARLY, update=UpdateState.PAUSED)
     first = service_of("first", "db_v1", **EARLY)
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
-    secrets = [secret_of(1), secret_of(2, labels={**rolling("api"), **everywhere}), secret_of(3)]
+    failed = secret_of(2, labels={**rolling("api"), **everywhere})
+    secrets = [secret_of(1, labels=FAILED), failed, secret_of(3)]
     rollout = Rollout(bake=2.0, all_go_back=True, waves=(("first",), ("api",)))
     world = world_of(document(3), secrets, [first, api], [died, task_of(first, "db_v1")])
     plan = plan_of(desired_of("first", "api", rollout=rollout), world)
