@@ -676,7 +676,9 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
     for rollout in rollouts:
         if rollout.service.reruns:
             continue  # no task of a job is restarted
-        if any(_is_unapproved(binding, context) for binding in rollout.bindings.values()):
+        # A rollback in between must not bring the count below the limit.
+        changes = (binding.postponed or binding for binding in rollout.bindings.values())
+        if any(_is_unapproved(binding, context) for binding in changes):
             rollout.is_counted = True
             count += 1
     return count

@@ -28,6 +28,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import SECRET
+from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import Allowance, forbidden_change
 from bridge.model.swarm.service import Reference, Service
@@ -61,6 +62,7 @@ class Binding:
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
         dangling: Whether the spec names a Docker secret that is gone, as after a rollback to a
             previous spec. No task starts then, and the engine refuses any update that keeps it.
+        postponed: The held change to a newer version, if this rollback takes its place.
     """
 
     service: Service
@@ -76,6 +78,7 @@ class Binding:
     on_alias: bool = False
     unknown_alias: str | None = None
     dangling: bool = False
+    postponed: Binding | None = None
 
     @property
     def name(self) -> str:
@@ -405,6 +408,24 @@ def _bind_rollback(
         names = dict.fromkeys(ref["SecretName"] for ref in restore or ())
         swap = files.swap(binding.name, "", ", ".join(names))
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
+
+
+def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
+    """Return the rollback that would be due without the newer versions.
+
+    None unless the service has failed on its version, and has a rollback target.
+    """
+    service, target, current = binding.service, binding.target, binding.current
+    if binding.back or current is None or not current.is_quarantined_for(service.id, *FAILURES):
+        return None
+    newer = {version.id for version in target.mirrors if current.order < version.order}
+    rollback = rollback_target(service, replace(target, ended=target.ended | newer), current, swarm)
+    if rollback is None:
+        return None
+    files = Files(references=service.references_to(version.id for version in target.own))
+    unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
+    back = _bind_rollback(unchanged, files, current, rollback)
+    return back if back.swap else None
 
 
 def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:

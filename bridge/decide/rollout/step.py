@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, total
 from bridge.decide.rollout.admission import admit
-from bridge.decide.rollout.bindings import bindings_by_service
+from bridge.decide.rollout.bindings import Binding, bindings_by_service, rollback_instead
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.proof import partly_proved_version
@@ -56,15 +56,15 @@ def move_services(
     fields = fields_asked(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
-    rollouts = [
-        assess(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
-    ]
-    users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
-    for rollout in rollouts:
-        for name in rollout.bindings:
-            users[name].append(rollout)
-    admit(rollouts, requested, context)
-    hold_later_waves(rollouts, users, context)
+    rollouts, users = _admitted(bound, targets, requested, context)
+    # A newer version may spare a service its rollback, but only if the service can have it now.
+    if stranded := _stranded(rollouts):
+        wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
+        for rollout, rollbacks in stranded.items():
+            bound[rollout.service.id] = {**rollout.bindings, **rollbacks}
+        rollouts, users = _admitted(bound, targets, requested, context)
+        for rollout in rollouts:
+            rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the rollback
     aliases = _gather_for_aliases(targets, users, context)
     updates = Decision(chains=schedule(rollouts, context))
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
@@ -79,6 +79,40 @@ def move_services(
         moving=any(rollout.moving for rollout in rollouts),
         aliases=aliases,
     )
+
+
+def _admitted(
+    bound: Mapping[str, Mapping[str, Binding]],
+    targets: Sequence[Target],
+    requested: frozenset[str],
+    context: Context,
+) -> tuple[list[ServiceRollout], dict[str, list[ServiceRollout]]]:
+    """Return all services with the changes that they may get, and the services of each secret."""
+    rollouts = [
+        assess(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
+    ]
+    users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
+    for rollout in rollouts:
+        for name in rollout.bindings:
+            users[name].append(rollout)
+    admit(rollouts, requested, context)
+    hold_later_waves(rollouts, users, context)
+    return rollouts, users
+
+
+def _stranded(rollouts: Sequence[ServiceRollout]) -> dict[ServiceRollout, dict[str, Binding]]:
+    """Return the services that a hold keeps on a failed version, with their rollbacks by secret."""
+    stranded: dict[ServiceRollout, dict[str, Binding]] = {}
+    for rollout in rollouts:
+        ready = {binding.name for binding in rollout.ready}
+        for hold in rollout.holds:
+            if hold.secret in ready:
+                continue  # the hold concerns the present version, which is being replaced
+            if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
+                continue  # these end within seconds, and a rollback would restart tasks twice
+            if rollback := rollback_instead(rollout.bindings[hold.secret], rollout.context.swarm):
+                stranded.setdefault(rollout, {})[hold.secret] = rollback
+    return stranded
 
 
 def _gather_for_aliases(
