@@ -82,10 +82,12 @@ def test_only_a_replicated_job_runs_again_at_any_write_and_all_for_a_new_secret(
     side.until(lambda: ("two",) in completed(side, service))
 
 
-def test_a_label_replaces_the_previous_spec_of_a_finished_service_and_runs_nothing(side):
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_a_label_replaces_the_previous_spec_of_a_finished_service_and_runs_nothing(side, replicas):
     service = finished_job(side, "on-failure")
-    side.roll(service, "two")
-    side.until(lambda: ("two",) in completed(side, service) and side.state(service) != "updating")
+    rewrite(side, service, "two", replicas)
+    side.until(lambda: completed(side, service).count(("two",)) == replicas)
+    side.until(lambda: side.state(service) != "updating")
     tasks = {task["ID"] for task in side.tasks(service)}
 
     side.edit(service, lambda spec: spec.update(Labels={**spec["Labels"], "woken": "1"}))

@@ -104,6 +104,24 @@ def test_poisoned_version_is_rolled_back_and_not_retried(
         assert lab.swarm.read(lab.name(name), "pw") == [mended] * replicas
 
 
+def test_a_failed_service_is_rolled_back_while_the_next_version_is_paused(lab: Lab) -> None:
+    (name,) = _deploy(lab, [("pause", 1, "stop-first")], {})
+    service = lab.name(name)
+    lab.vault.write(lab.mount, "pw", password="poison")
+    with lab.loop() as loop:
+        while lab.swarm.references(service) != {"pw": lab.name("pw_v2")}:
+            loop.step(vault=True)
+    lab.cli("pause", lab.name("pw"))
+    mended = lab.rotate("pw")
+
+    lab.start()
+    eventually(lambda: lab.swarm.references(service) == {"pw": lab.name("pw_v1")})
+    lab.swarm.wait_running(service, 1)
+    lab.cli("resume", lab.name("pw"))
+    eventually(lambda: lab.swarm.references(service) == {"pw": lab.name("pw_v3")})
+    eventually(lambda: lab.swarm.read(service, "pw") == [mended])
+
+
 def test_the_others_are_held_while_one_has_failed(lab: Lab) -> None:
     """A version that failed on one service is not begun on the next. The log has each fact once."""
     lab.settings(rollout={"bake": "1s", "max_in_flight": 1})

@@ -29,7 +29,7 @@ from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Adopted
-from bridge.model.swarm.service import Kind
+from bridge.model.swarm.service import Kind, UpdateState
 from bridge.model.versions.labels import ALIASED
 from bridge.operate.requests import Operator
 from bridge.report.vault_status.verdict import Goal
@@ -530,6 +530,19 @@ def test_an_alias_that_cannot_follow_a_rollback_gets_a_new_generation():
     )
     assert actions_of(plan, MintGeneration)
     assert not actions_of(plan, TendGeneration)
+
+
+@pytest.mark.parametrize(
+    ("update", "written"), [(UpdateState.COMPLETED, ("id-migrate",)), (UpdateState.PAUSED, ())]
+)
+def test_a_switch_resumes_no_paused_update_of_a_service_that_may_be_a_job(update, written):
+    finished = service_of(
+        "migrate", "db_v2", previous=frozenset({"id-db"}), completed=True, update=update
+    )
+    generations = generation_secret(1), generation_secret(2)
+    plan = issued(*generations, alias_of="db_v1", on="db_v2", values=("db_v2",), others=[finished])
+    (switch,) = actions_of(plan, SwitchAlias)
+    assert switch.previous_of == written
 
 
 def test_no_generation_is_issued_for_a_switch_that_a_job_holds():
