@@ -1072,3 +1072,21 @@ def test_a_server_that_exited_with_0_cannot_be_rolled_back_to_a_removed_alias():
     model.deployed()
     model.a_server_exits_with_0(seconds=15)
     model.teardown()
+
+
+def test_a_service_may_return_to_a_version_that_it_has_run_through_the_alias():
+    model = Deploys()
+    model.begin(
+        actions=("rollback", "rollback", "rollback"),
+        replicas=(0, 0, 1),
+        in_flight=1,
+        everybody=False,
+        lags=True,
+        keep=1,
+        waves=(),
+        verified=True,
+    )
+    model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
+    model.all_deployed_again_after_a_rollback(path="key", replicas=3, same=True)
+    model.a_late_crash(path="key", after=0, seconds=4)
+    model.teardown()

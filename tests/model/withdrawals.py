@@ -163,7 +163,8 @@ class Withdrawals(Machine):
 
     def _assert_not_failed(self, service_id: str, secret_id: str, update: str) -> None:
         """A suspect gets its try alone, but not once the service that it failed on is gone."""
-        if (service_id, secret_id) in self.swarm.started:
+        started = [file_id for other, file_id in self.swarm.started if other == service_id]
+        if secret_id in self.version_ids(started):
             return  # it returns to that version; I11 checks whether it may
         for (other, file_id), by in self._verdicts.items():
             is_orphan = by == By.SUSPECT and other not in self.ledger.specs
