@@ -257,9 +257,12 @@ class LeasedMachine(Promises):
     @step(fence=EITHER)
     def another_bridge_acts(self, fence: bool) -> None:
         """For a moment, two bridges believe that they lead."""
+        unreported = [lease for lease in self.leases.leases.values() if not lease.loss_reported]
         self.fence = fence
         self.cycle_of_another_bridge()
         self.fence = True
+        for lease in unreported:
+            lease.loss_reported = None  # only the other bridge was told, and it acts no more
 
     # --- Vault and its database ------------------------------------------------------------------
 
