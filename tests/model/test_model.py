@@ -95,9 +95,12 @@ class Model(Claims, Withdrawals):
             assert everywhere is None or (is_rollback and everywhere.by == By.FAILURE), everywhere
 
     def has_failed_on_all(self, service_id: str, version_ids: frozenset[str]) -> bool:
-        """Suspects that each replace a failed version can only be tried together."""
-        versions = map(self.look().mirror_by_id.get, version_ids)
-        return all(version and version.is_quarantined_for(service_id) for version in versions)
+        """Suspects that each replace a failed or unproven version can only be tried together."""
+        baked = {version_id for _, version_id in self.baked}
+        return all(
+            version and (version.is_quarantined_for(service_id) or version.id not in baked)
+            for version in map(self.look().mirror_by_id.get, version_ids)
+        )
 
     def returns_from_a_failed_rollback(self, service_id: str, version: SecretVersion) -> bool:
         """Return whether it baked on a version that an operator left for an older, failed one."""
