@@ -485,22 +485,27 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
 
 
 def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether several suspects each replace a version that failed on the service too.
+    """Return whether several suspects each replace a version that may be bad too.
 
     Each may have failed only because of the other's bad predecessor, so no try alone can succeed.
     A suspect that the service could not leave, for want of a rollback target, is one of them.
     """
-    replace_failed = (
-        binding.current and binding.current.is_quarantined_for(binding.service.id, *FAILURES)
-        for binding in suspects
-    )
     kept = [
         binding
         for binding in rollout.bindings.values()
         if binding.back and not binding.swap and binding.current
         if binding.current.is_quarantined_for(binding.service.id, By.SUSPECT)
     ]
-    return len(suspects) + len(kept) > 1 and all(replace_failed)
+    return len(suspects) + len(kept) > 1 and all(map(_has_doubtful_version, suspects))
+
+
+def _has_doubtful_version(binding: Binding) -> bool:
+    """Return whether the service has failed on its version, or no service has baked on that."""
+    version = binding.current
+    if version is None:
+        return False
+    is_unproven = not (version.good or version.baked_anywhere)
+    return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURES)
 
 
 def _rollback_lease_in_doubt(case: _Case) -> Iterator[Hold]:

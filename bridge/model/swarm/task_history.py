@@ -261,11 +261,24 @@ class TaskHistory:
         With a task history below 3, that is all there is to see of a crash loop.
         """
         service = self.service
-        if service.reruns or service.update in MOVING:
+        if service.reruns:
             return
+        is_updated = service.update in MOVING
         for slot in self.slots:
-            if not any(self._explains_its_slot(task, now) for task in slot.tasks):
-                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+            young = (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+            if not (is_updated or any(self._explains_its_slot(t, now) for t in slot.tasks)):
+                yield from young
+            elif failure := self._failure_with_unknown_past(slot):
+                # Updates in quick succession push the other crashes of a loop out of the history.
+                yield from (task for task in young if task.created - failure.seen < RECOVERED)
+
+    def _failure_with_unknown_past(self, slot: Slot) -> Task | None:
+        """Return the latest failure before which the history covers less than ``RECOVERED``."""
+        begins_at = slot.tasks[0].created
+        if begins_at <= self.service.created + _CREATED_WITHIN:
+            return None  # Swarm still has the slot's first task
+        failures = [task for task in slot.ended(FAILURES) if task.seen - begins_at < RECOVERED]
+        return failures[-1] if failures else None
 
     def _explains_its_slot(self, task: Task, now: float) -> bool:
         """Return whether a task shows that Swarm has forgotten no recent crash before it."""
