@@ -265,20 +265,20 @@ class TaskHistory:
             return
         is_updated = service.update in MOVING
         for slot in self.slots:
-            young = (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
-            if not (is_updated or any(self._explains_its_slot(t, now) for t in slot.tasks)):
-                yield from young
-            elif failure := self._failure_with_unknown_past(slot):
-                # Updates in quick succession push the other crashes of a loop out of the history.
-                yield from (task for task in young if task.created - failure.seen < RECOVERED)
+            is_explained = is_updated or any(self._explains_its_slot(t, now) for t in slot.tasks)
+            if not is_explained or self._may_have_lost_a_loop(slot, now):
+                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
 
-    def _failure_with_unknown_past(self, slot: Slot) -> Task | None:
-        """Return the latest failure before which the history covers less than ``RECOVERED``."""
+    def _may_have_lost_a_loop(self, slot: Slot, now: float) -> bool:
+        """Return whether a task has just crashed, and the history begins only shortly before that.
+
+        Updates in quick succession push the other crashes of a loop out of the history.
+        """
         begins_at = slot.tasks[0].created
         if begins_at <= self.service.created + _CREATED_WITHIN:
-            return None  # Swarm still has the slot's first task
-        failures = [task for task in slot.ended(FAILURES) if task.seen - begins_at < RECOVERED]
-        return failures[-1] if failures else None
+            return False  # Swarm still has the slot's first task
+        crashes = slot.ended(CRASHES, after=now - RECOVERED)
+        return any(task.seen - begins_at < RECOVERED for task in crashes)
 
     def _explains_its_slot(self, task: Task, now: float) -> bool:
         """Return whether a task shows that Swarm has forgotten no recent crash before it."""
