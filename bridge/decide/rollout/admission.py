@@ -215,6 +215,8 @@ def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bo
         return False  # it will get no update for this secret
     if binding.target.suspect_for(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
+    if _exceeds_limit(case) and _is_unapproved(binding, case.context) and not binding.urgent:
+        return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
     if not (rollout.unhealthy or stopped):
         return True
@@ -592,10 +594,9 @@ def _first_seen(binding: Binding, context: Context) -> float:
 
 def _needs_approval(case: _Case) -> Iterator[Hold]:
     """Hold above ``max_services``: rewriting everything in Vault must not restart everything."""
-    limit = case.context.desired.max_services
-    if limit is None or case.unapproved <= limit:
+    if not _exceeds_limit(case):
         return
-    setting = f"limits.max_services is {limit}"
+    setting = f"limits.max_services is {case.context.desired.max_services}"
     for binding in case.rollout.ready:
         if not _is_unapproved(binding, case.context):
             continue
@@ -604,6 +605,11 @@ def _needs_approval(case: _Case) -> Iterator[Hold]:
         else:
             message = f"{case.unapproved} services would be rolled, and {setting}"
             yield binding.held(Reason.NEEDS_APPROVAL, message)
+
+
+def _exceeds_limit(case: _Case) -> bool:
+    limit = case.context.desired.max_services
+    return limit is not None and case.unapproved > limit
 
 
 def _is_unapproved(binding: Binding, context: Context) -> bool:
@@ -618,13 +624,13 @@ def _is_unapproved(binding: Binding, context: Context) -> bool:
 
 
 RULES = (
+    _needs_approval,  # first, or others would wait for the turn of a change that it then holds
     _one_candidate_at_a_time,
     _urgent_suspects_first,
     _suspects_alone,
     _rollback_lease_in_doubt,
     _more_is_coming,
     _settling,
-    _needs_approval,
 )
 
 

@@ -103,6 +103,12 @@ def test_rollout_that_has_begun_is_not_stopped_half_way() -> None:
     assert _rolled(_plan(2, service_of("z", "db_v2"), secrets=begun)) == ["a"]
 
 
+def test_nothing_waits_for_the_turn_of_a_try_that_needs_approval() -> None:
+    suspect = {"vault-bridge.aside.id-a": '{"by": "suspect", "at": "t", "why": "w"}'}
+    plan = _plan(2, secrets=[SECRETS[0], secret_of(2, labels=suspect)])
+    assert [hold.reason for hold in plan.holds] == [Reason.NEEDS_APPROVAL] * 3
+
+
 def test_rollbacks_need_no_approval() -> None:
     failed = {
         f"vault-bridge.aside.id-{name}": '{"by": "operator", "at": "t", "why": "w"}'
