@@ -103,13 +103,23 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
     for other in filter(None, map(swarm.mirror_by_id.get, others)):
         if task.seen <= other.created:
             continue  # the service has skipped it since: the task ran on an earlier one
-        if not (other.good or other.has_baked(task.service_id)):
+        if _is_on_trial_beside(other, newest, task.service_id):
             return False  # the service had yet to prove the other one
         if other.id in swarm.service_by_id[task.service_id].secret_ids:
             continue  # nothing tells the two apart while the service has both
         if other.is_quarantined_for(task.service_id) or now - task.seen >= RECOVERED:
             return False  # the other one has a verdict, or replacing it has ended the failures
     return True
+
+
+def _is_on_trial_beside(other: SecretVersion, newest: SecretVersion, service_id: str) -> bool:
+    """Return whether a service had yet to prove another secret's version."""
+    if other.good or other.has_baked(service_id):
+        return False
+    # A former version that came with a deploy never gets a record, however long it has worked.
+    was_there_before = other.created < newest.created and service_id not in other.records
+    is_proven_too = was_there_before and newest.has_baked(service_id)
+    return not is_proven_too or other.is_quarantined_for(service_id)
 
 
 def untried_by(

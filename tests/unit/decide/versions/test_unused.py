@@ -275,3 +275,18 @@ def test_failures_beside_another_secret(failures, age, other, is_unused) -> None
     world = world_of({PATH: document(2), key: document(2)}, secrets, [service], tasks)
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api", path=key)])
     assert (("db_v1", [UNUSED], []) in _noted(plan_of(desired, world))) == is_unused
+
+
+def test_an_unproven_version_that_was_there_all_along_excuses_no_failure() -> None:
+    key = KvPath("", "secret", "apps/key")
+    service = service_of("api", "db_v2", "key_v1")
+    crashed = task_of(service, "db_v2", "key_v1", number=2, state="failed", seen=NOW - 5)
+    baked = {"vault-bridge.roll.id-api": '{"at": "t", "done": "t"}'}
+    secrets = [
+        secret_of(1, labels={**GOOD, UNUSED: "t"}),
+        secret_of(2, labels={**GOOD, **baked}, age=100.0),
+        secret_of(1, name="key", path=key),
+    ]
+    world = world_of({PATH: document(2), key: document(1)}, secrets, [service], [crashed])
+    desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api", path=key)])
+    assert _noted(plan_of(desired, world)) == [("db_v1", [RETIRED], [UNUSED])]
