@@ -117,7 +117,8 @@ def _is_on_trial_beside(other: SecretVersion, newest: SecretVersion, service_id:
     if other.good or other.has_baked(service_id):
         return False
     # A former version that came with a deploy never gets a record, however long it has worked.
-    was_there_before = other.created < newest.created and service_id not in other.records
+    has_rollout = other.is_rolling_to(service_id) or other.rolled(service_id)
+    was_there_before = other.created < newest.created and not has_rollout
     is_proven_too = was_there_before and newest.has_baked(service_id)
     return not is_proven_too or other.is_quarantined_for(service_id)
 
