@@ -390,5 +390,7 @@ def test_a_stop_while_the_configuration_is_read_is_no_failure(lab: Lab) -> None:
     process = subprocess.Popen(lab.command("run"), env=lab.environ(), stderr=subprocess.PIPE)
     with lab.config.open("w"):  # the bridge is reading now
         process.send_signal(signal.SIGTERM)
-        _, stderr = process.communicate(timeout=PATIENCE)
+    # Python handles a signal that comes just before `read` only after it, so the read must end,
+    # as that of a file does. A bridge that missed the signal then refuses the empty configuration.
+    _, stderr = process.communicate(timeout=PATIENCE)
     assert (process.returncode, stderr) == (0, b"")
