@@ -211,12 +211,12 @@ class Promises(Bench):
         return any(c.name == name and c.state == State.SYNCED for c in self.plan.conditions)
 
     def crash_loops_run_out(self) -> None:
-        """I16: success is due only once no task has failed for a minute."""
+        """I16: success is due only once a full read shows that no task has failed for a minute."""
         failed = (task for task in self.swarm.tasks() if task["Status"]["State"] == "failed")
         latest = max((moment(task["UpdatedAt"]) for task in failed), default=0.0)
-        left = latest + QUIET_MINUTE - self.clock()
+        left = latest + QUIET_MINUTE + FULL_READ + LONGEST_PAUSE - self.clock()
         if left > 0:
-            self.seconds_pass(int(left + FULL_READ) + LONGEST_PAUSE)
+            self.seconds_pass(int(left))
             self.cycles_come_to_rest()
 
     def idle_cycles_write_nothing(self, seconds: int) -> None:
