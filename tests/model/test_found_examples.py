@@ -1109,3 +1109,23 @@ def test_the_cures_of_two_bad_first_values_are_tried_together():
     model.all_deployed_again_after_a_rollback(path="key", replicas=3, same=True)
     model.a_late_crash(path="key", after=0, seconds=4)
     model.teardown()
+
+
+def test_quick_updates_do_not_hide_a_crash_loop_from_wait():
+    model = Kinds()
+    model.begin(
+        form="hourly timer",
+        scales=True,
+        declared=False,
+        action="pause",
+        replicas=(1, 1, 2),
+        in_flight=2,
+        everybody=True,
+        lags=False,
+        waves=(),
+    )
+    model.a_late_crash(path="db", after=3, seconds=14)
+    model.gone(path="key", again=True)
+    model.time_passes(times=4)
+    model.a_server_exits_with_0(seconds=3)
+    model.teardown()

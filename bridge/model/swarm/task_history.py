@@ -261,11 +261,24 @@ class TaskHistory:
         With a task history below 3, that is all there is to see of a crash loop.
         """
         service = self.service
-        if service.reruns or service.update in MOVING:
+        if service.reruns:
             return
+        is_updated = service.update in MOVING
         for slot in self.slots:
-            if not any(self._explains_its_slot(task, now) for task in slot.tasks):
+            is_explained = is_updated or any(self._explains_its_slot(t, now) for t in slot.tasks)
+            if not is_explained or self._may_have_lost_a_loop(slot, now):
                 yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERED)
+
+    def _may_have_lost_a_loop(self, slot: Slot, now: float) -> bool:
+        """Return whether a task has just crashed, and the history begins only shortly before that.
+
+        Updates in quick succession push the other crashes of a loop out of the history.
+        """
+        begins_at = slot.tasks[0].created
+        if begins_at <= self.service.created + _CREATED_WITHIN:
+            return False  # Swarm still has the slot's first task
+        crashes = slot.ended(CRASHES, after=now - RECOVERED)
+        return any(task.seen - begins_at < RECOVERED for task in crashes)
 
     def _explains_its_slot(self, task: Task, now: float) -> bool:
         """Return whether a task shows that Swarm has forgotten no recent crash before it."""

@@ -82,6 +82,14 @@ def test_a_write_that_restarts_no_task_explains_none(write, is_explained):
     assert any(history.unexplained_tasks(NOW)) != is_explained
 
 
+@pytest.mark.parametrize("update", [UpdateState.ROLLBACK_STARTED, UpdateState.COMPLETED])
+@pytest.mark.parametrize(("oldest", "is_explained"), [(12, False), (200, True)])
+def test_an_update_may_have_displaced_the_crashes_before_a_single_one(update, oldest, is_explained):
+    service = replace(API, update=update, written=NOW - 3)
+    tasks = [ended(oldest, state="shutdown"), ended(4, **CRASH), running(2)]
+    assert any(TaskHistory.of(service, tasks).unexplained_tasks(NOW)) != is_explained
+
+
 def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
     replaced = replace(ended(20, state="shutdown"), created=NOW - 900)
     hasty = replace(ended(19, state="complete"), created=NOW - 30)
