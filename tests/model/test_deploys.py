@@ -67,10 +67,13 @@ class KvStack(Stack):
         is_paused = bool({"", secret} & self.look().pauses.keys())
         if is_paused and len(versions) > 1 and not any(version.good for version in versions):
             return False  # a deploy would take an unproven version past the pause
+        writes = self.ledger.writes_to(secret)
+        in_vault = {write.created for write in writes if self.ledger.fate(write) == "readable"}
+        readable = [version for version in versions if version.identity.created in in_vault]
         return (
             all(self.ledger.fate(write) == "readable" for write in own)
             and all(version.shape == configured.content.shape for version in versions)
-            and any(not (version.asides or version.declared_unused) for version in versions)
+            and any(not (version.asides or version.declared_unused) for version in readable)
         )
 
     def left_behind(self):
