@@ -8,7 +8,8 @@ import pytest
 
 from bridge.errors import SwarmRefused
 from bridge.model.reasons import Reason, State
-from bridge.model.versions.labels import ALIAS_OF, PREFIX
+from bridge.model.stored.docker_secret import SECRET
+from bridge.model.versions.labels import ACCESSOR, ALIAS_OF, LEASE, PREFIX
 from tests.model.leased import NAMES
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.stack import Stack
@@ -78,11 +79,28 @@ class TidyLeasedDeploys(CleanUps, LeasedDeploys):
 
     Attributes:
         numbers: The id of each generation that was ever seen, by its secret and number.
+        forgotten: The leases and tokens whose every record a clean-up has removed.
     """
 
     def __init__(self):
         super().__init__()
         self.numbers = {}
+        self.forgotten = set()
+
+    def secrets_are_cleaned_up(self, stopped):
+        """The state config keeps a record only once the bridge has seen the last service go."""
+        before, seen = self.look(), self.former.swarm
+        in_specs = {secret_id for service in seen.services for secret_id in service.docker_ids}
+        protected = {s.labels[SECRET] for s in seen.secrets if s.id in in_specs and not s.removed}
+        super().secrets_are_cleaned_up(stopped)
+        for name in protected - {secret.labels[SECRET] for secret in self.look().secrets}:
+            self.numbers = {key: id_ for key, id_ in self.numbers.items() if key[0] != name}
+            for secret in before.secrets:
+                if secret.labels[SECRET] == name:
+                    self.forgotten |= {secret.labels.get(LEASE), secret.labels.get(ACCESSOR)}
+
+    def recorded_handles(self):
+        return super().recorded_handles() | self.forgotten
 
     @step(name=NAMES, kind=["", "", POISON], cycles=range(12), stopped=EITHER)
     def cleaned_up_during_a_rotation(self, name, kind, cycles, stopped):

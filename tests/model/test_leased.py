@@ -376,14 +376,18 @@ class LeasedModel(LeasedMachine):
                 self._few_at[name] = now
             assert now <= max(self._few_at[name], self._outage_at) + GRACE + ONE_ROLL, own
 
+    def recorded_handles(self) -> set[str | None]:
+        """Return the ids of the leases, and the accessors of the tokens, that the swarm names."""
+        labels = [secret.labels for secret in self.look().secrets]
+        return {secret_labels.get(key) for secret_labels in labels for key in (LEASE, ACCESSOR)}
+
     def unrecorded_credentials_expire(self) -> None:
         """I10: a lease or custody token that no Docker secret names expires while provisional.
 
         While the database is away Vault cannot remove the user, who may log in for some seconds.
         """
         longest = PROVISIONAL + 1 + VALID_AFTER * self.leases.database_away
-        labels = [secret.labels for secret in self.look().secrets]
-        named = {secret_labels.get(key) for secret_labels in labels for key in (LEASE, ACCESSOR)}
+        named = self.recorded_handles()
         lives: list[tuple[str, float]] = [
             (lease.id, lease.started)
             for lease in list(self.leases.leases.values())
