@@ -1129,3 +1129,25 @@ def test_quick_updates_do_not_hide_a_crash_loop_from_wait():
     model.time_passes(times=4)
     model.a_server_exits_with_0(seconds=3)
     model.teardown()
+
+
+def test_a_pause_does_not_keep_a_service_on_a_removed_docker_secret():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("rollback", "pause"),
+        replicas=(3, 2),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        default=60.0,
+        longest=120.0,
+        every=None,
+        verified=True,
+        kind="dynamic",
+        crashes=False,
+    )
+    model.pause(name="mq")
+    model.deployed_and_cleaned_up(stopped=False)
+    model.rolled_back_by_hand(name="b")
+    model.ill_during_a_rotation(name="b", seconds=90)
+    model.teardown()

@@ -96,8 +96,10 @@ def _paused(case: _Case, binding: Binding) -> Hold | None:
 
 def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
     """Return whether a change goes ahead during a pause; ``pause`` is None if it is unknown."""
+    if binding.dangling and binding.wanted == binding.current:
+        return True  # it gets the same value from the alias, and no task starts without that
     if not (binding.back and binding.current):
-        return False  # only rollbacks do
+        return False  # apart from that, only rollbacks do
     quarantine = binding.current.aside_for(binding.service.id)
     if quarantine is None:
         return True  # the rollout is blocked: its tasks cannot start
