@@ -112,7 +112,7 @@ def _is_on_trial(target: Target, generations: Sequence[Generation], context: Con
 def _decide(target: Target, generations: Sequence[Generation], context: Context) -> Answer:
     pause = pause_of(context.swarm.pauses, target.secret.name)
     if pause and not generations:
-        return None  # no credential is in use that the pause could endanger
+        return Hold(secret=target.secret.name, reason=Reason.PAUSED, message=pause.text)
     if not generations:
         return Reason.NEW_GENERATION, "there is none yet"
     due = due_of(target, generations, context)

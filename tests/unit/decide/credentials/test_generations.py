@@ -415,3 +415,11 @@ def test_only_revoke_first_skips_waiting_for_the_precheck(first: bool, untried: 
     plan = plan_of(desired, leased_world(secrets, services, wishes={"db": request}))
     (issue,) = actions_of(plan, MintGeneration)
     assert issue.untried == untried
+
+
+def test_a_pause_is_named_as_the_reason_for_a_missing_first_generation() -> None:
+    world = leased_world([], [service_of("api")], lives={ROLES["one"]: LIVES})
+    world = replace(world, swarm=replace(world.swarm, pauses={"": Pause("t")}))
+    plan = plan_of(desired_with("api", names=("one",)), world)
+    assert issued(plan) == {}
+    assert [(c.state, c.reason) for c in plan.conditions] == [(State.HELD, Reason.PAUSED)]
