@@ -10,7 +10,7 @@ from bridge.errors import SwarmRefused
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.versions.labels import ACCESSOR, ALIAS_OF, LEASE, PREFIX
-from tests.model.leased import NAMES
+from tests.model.leased import LEASED, NAMES
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.stack import Stack
 from tests.model.test_deploys import Deploys, LeasedDeploys, leased_on_the_alias, on_the_alias
@@ -98,6 +98,16 @@ class TidyLeasedDeploys(CleanUps, LeasedDeploys):
             for secret in before.secrets:
                 if secret.labels[SECRET] == name:
                     self.forgotten |= {secret.labels.get(LEASE), secret.labels.get(ACCESSOR)}
+
+    def note_trouble(self):
+        """The engine refuses each update of a service whose paused secret has no value left."""
+        super().note_trouble()
+        view = self.look()
+        for name, services in LEASED.items():
+            has_value = any(version.available for version in view.mirrors_of("default", name))
+            if {"", name} & view.pauses.keys() and not has_value:
+                users = filter(None, map(view.service_by_name.get, services))
+                self.troubled(*(s.name for s in users if not all(map(view.exists, s.docker_ids))))
 
     def recorded_handles(self):
         return super().recorded_handles() | self.forgotten
