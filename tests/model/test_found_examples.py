@@ -1151,3 +1151,33 @@ def test_a_pause_does_not_keep_a_service_on_a_removed_docker_secret():
     model.rolled_back_by_hand(name="b")
     model.ill_during_a_rotation(name="b", seconds=90)
     model.teardown()
+
+
+def test_two_removed_docker_secrets_of_a_service_are_replaced_in_one_update():
+    model = TidyLeasedDeploys()
+    model.begin(
+        actions=("rollback", "pause"),
+        replicas=(3, 2),
+        in_flight=2,
+        everybody=False,
+        lags=True,
+        default=60.0,
+        longest=120.0,
+        every=None,
+        verified=True,
+        kind="dynamic",
+        crashes=False,
+    )
+    model.somebody_keeps_revoking(name="mq", times=3, gap=15)
+    model.a_whole_rotation(name="db", kind="", how="first")
+    model.somebody_asks_for_a_rotation()
+    model.deployed_and_cleaned_up(stopped=False)
+    model.rolled_back_by_hand(name="b")
+    model.secrets_are_cleaned_up(stopped=True)
+    model.the_database_is_away(times=8)
+    model.time_passes(times=3)
+    model.time_passes(times=1)
+    model.time_passes_unseen(times=1)
+    model.trouble_with_a_new_one(name="mq", cycles=1, after=0, done=False, killed=True)
+    model.ill_during_a_rotation(name="b", seconds=90)
+    model.teardown()

@@ -41,6 +41,7 @@ NEARLY = 60.0  # how long an update waits for a new credential that could share 
 
 _COMMAND_FIRST = "an operator's command is carried out first"
 _OTHER_FIRST = "waits until the other had its turn"
+_TURNS = (Reason.WAITING_FOR_TURN, Reason.TRIED_ALONE)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -700,9 +701,12 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
 def _apply_rules(case: _Case) -> None:
     rollout, context = case.rollout, case.context
     rollout.defer(_gate_holds(case))
+    # No update succeeds without these changes, so they would wait for their turn for ever.
+    dangling = {binding.name for binding in rollout.ready if binding.dangling}
     for rule in RULES:
         if rollout.ready:
-            rollout.defer(rule(case))
+            holds = rule(case)
+            rollout.defer(h for h in holds if h.secret not in dangling or h.reason not in _TURNS)
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
     if opening_of(context.rollout.windows, context.now) is not None:
