@@ -44,6 +44,14 @@ class Withdrawals(Machine):
         if self._reads_vault() and not self.has_trouble:
             self._known_fates = {write: self.ledger.fate(write) for write in self.ledger.mirrored()}
 
+    def cycle_of_another_bridge(self) -> None:
+        """A path that one answer misses is in no label yet, so only that bridge knows of it."""
+        known_before = self._known_fates
+        super().cycle_of_another_bridge()
+        for write in self._known_fates:
+            if write.path not in self.vault.documents:
+                self._known_fates[write] = known_before.get(write, "readable")
+
     def _reads_vault(self) -> bool:
         return self.reads_anew and not self.vault.away
 
