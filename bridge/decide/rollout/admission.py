@@ -218,7 +218,7 @@ def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bo
         return False  # it will get no update for this secret
     if binding.target.suspect_for(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
-    if _exceeds_limit(case) and _is_unapproved(binding, case.context) and not binding.urgent:
+    if _is_above_limit(case, binding) and not binding.urgent:
         return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
     if not (rollout.unhealthy or stopped):
@@ -597,11 +597,9 @@ def _first_seen(binding: Binding, context: Context) -> float:
 
 def _needs_approval(case: _Case) -> Iterator[Hold]:
     """Hold above ``max_services``: rewriting everything in Vault must not restart everything."""
-    if not _exceeds_limit(case):
-        return
     setting = f"limits.max_services is {case.context.desired.max_services}"
     for binding in case.rollout.ready:
-        if not _is_unapproved(binding, case.context):
+        if not _is_above_limit(case, binding):
             continue
         if binding.urgent:
             case.rollout.add_forced_notice(binding, setting)
@@ -610,9 +608,10 @@ def _needs_approval(case: _Case) -> Iterator[Hold]:
             yield binding.held(Reason.NEEDS_APPROVAL, message)
 
 
-def _exceeds_limit(case: _Case) -> bool:
+def _is_above_limit(case: _Case, binding: Binding) -> bool:
+    """Return whether a change is one of more unapproved ones than ``max_services`` allows."""
     limit = case.context.desired.max_services
-    return limit is not None and case.unapproved > limit
+    return limit is not None and case.unapproved > limit and _is_unapproved(binding, case.context)
 
 
 def _is_unapproved(binding: Binding, context: Context) -> bool:

@@ -103,7 +103,7 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
     for other in filter(None, map(swarm.mirror_by_id.get, others)):
         if task.seen <= other.created:
             continue  # the service has skipped it since: the task ran on an earlier one
-        if _is_on_trial_beside(other, newest, task.service_id):
+        if _was_unproven_beside(other, newest, task.service_id):
             return False  # the service had yet to prove the other one
         if other.id in swarm.service_by_id[task.service_id].secret_ids:
             continue  # nothing tells the two apart while the service has both
@@ -112,7 +112,7 @@ def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: f
     return True
 
 
-def _is_on_trial_beside(other: SecretVersion, newest: SecretVersion, service_id: str) -> bool:
+def _was_unproven_beside(other: SecretVersion, newest: SecretVersion, service_id: str) -> bool:
     """Return whether a service had yet to prove another secret's version."""
     if other.good or other.has_baked(service_id):
         return False
