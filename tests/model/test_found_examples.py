@@ -1181,3 +1181,26 @@ def test_two_removed_docker_secrets_of_a_service_are_replaced_in_one_update():
     model.trouble_with_a_new_one(name="mq", cycles=1, after=0, done=False, killed=True)
     model.ill_during_a_rotation(name="b", seconds=90)
     model.teardown()
+
+
+def test_wait_is_not_done_on_the_expired_credential_of_a_former_role_in_a_pause():
+    model = LeasedModel()
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(1, 1),
+        in_flight=1,
+        everybody=True,
+        lags=True,
+        default=60.0,
+        longest=120.0,
+        every=90.0,
+        verified=True,
+        kind="pipeline",
+        crashes=False,
+    )
+    model.pause(name="")
+    model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=0, standby=True)
+    model.a_role_is_moved_and_deleted(seconds=20)
+    model.vault_is_away(times=30)
+    model.the_engine_restarts(after=1, unseen=1)
+    model.teardown()

@@ -111,8 +111,10 @@ def _is_on_trial(target: Target, generations: Sequence[Generation], context: Con
 
 def _decide(target: Target, generations: Sequence[Generation], context: Context) -> Answer:
     pause = pause_of(context.swarm.pauses, target.secret.name)
-    if pause and not generations:
+    if pause and not target.own:
         return Hold(secret=target.secret.name, reason=Reason.PAUSED, message=pause.text)
+    if pause and not generations:
+        return None  # services still have a former source's version, and report on that
     if not generations:
         return Reason.NEW_GENERATION, "there is none yet"
     due = due_of(target, generations, context)
