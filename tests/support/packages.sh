@@ -69,6 +69,7 @@ backends() {
 	need rabbitmq-server rabbitmq-server
 	need slapd slapd
 	need nginx nginx-light
+	need pgbouncer pgbouncer
 	need javac default-jdk-headless
 }
 
