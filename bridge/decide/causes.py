@@ -12,6 +12,7 @@ from functools import cache
 from typing import TypeVar
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.unrepaired import keeps_cure_away
 from bridge.decide.services.unstarted import steps_for_error
 from bridge.decide.versions.approvals import approval_for
 from bridge.decide.versions.cautions import retry_moves_a_service
@@ -126,7 +127,7 @@ def _with_cause(
         futile=_shared_set(*_futile_commands(target, swarm), *approvals),
         configured=_shared_set(*configured_keys(target.secret)),
     )
-    cause = _cause(condition, obstacle, alarm)
+    cause = _cause(condition, obstacle, alarm, _held_cure(condition, holds))
     return replace(condition, cause=cause) if cause not in (None, condition.reason) else condition
 
 
@@ -136,7 +137,17 @@ def _shared_set(*members: _Member) -> frozenset[_Member]:
     return frozenset(members)
 
 
-def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> Reason | None:
+def _held_cure(condition: Condition, holds: Iterable[Hold]) -> Reason | None:
+    """Return the reason of the hold that keeps a change from an unhealthy service, if any."""
+    if condition.reason != Reason.SERVICE_UNHEALTHY:
+        return None
+    failing = {service.name for service in condition.services if service.state == State.DEGRADED}
+    return next((h.reason for h in holds if h.service in failing and keeps_cure_away(h)), None)
+
+
+def _cause(
+    condition: Condition, obstacle: Hold | None, alarm: Hold | None, held_cure: Reason | None
+) -> Reason | None:
     """Return the reason behind a condition's own; None if that is the innermost."""
     if condition.state not in (State.HELD, State.DEGRADED):
         return None
@@ -147,6 +158,8 @@ def _cause(condition: Condition, obstacle: Hold | None, alarm: Hold | None) -> R
             return inner
         if alarm and alarm.cause:
             return alarm.cause
+    if held_cure:
+        return held_cure
     # Tasks fail for a known cause, and the bridge is replacing the credential.
     if condition.lost and condition.reason == Reason.SERVICE_UNHEALTHY:
         return Reason.LEASE_VANISHED

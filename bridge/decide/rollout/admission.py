@@ -1,7 +1,8 @@
 """Admission: which changes a service may get with its next update.
 
 Each change passes the ``GATES`` by itself, and the first hold is reported. The ``RULES`` then
-choose among the changes that passed, because one update carries them all.
+choose among the changes that passed, because one update carries them all. Which changes a
+gate or rule lets through all the same is in ``exceptions.EXCEPTIONS``.
 """
 
 from __future__ import annotations
@@ -12,8 +13,10 @@ from math import inf
 
 from bridge.decide.context import STATE_IS_LOST, Context
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.damage import Damage, is_crashing
+from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import job_hold
-from bridge.decide.rollout.records import latest_block, surroundings
+from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.retired import is_rolled_back_by_swarm
@@ -22,7 +25,7 @@ from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
-from bridge.model.reasons import Reason
+from bridge.model.reasons import VAULT_AWAY, Reason
 from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
@@ -41,7 +44,6 @@ NEARLY = 60.0  # how long an update waits for a new credential that could share 
 
 _COMMAND_FIRST = "an operator's command is carried out first"
 _OTHER_FIRST = "waits until the other had its turn"
-_TURNS = (Reason.WAITING_FOR_TURN, Reason.TRIED_ALONE)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -97,10 +99,10 @@ def _paused(case: _Case, binding: Binding) -> Hold | None:
 
 def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
     """Return whether a change goes ahead during a pause; ``pause`` is None if it is unknown."""
-    if binding.dangling and binding.wanted == binding.current:
-        return True  # it gets the same value from the alias, and no task starts without that
-    if not (binding.back and binding.current):
-        return False  # apart from that, only rollbacks do
+    if not passes(Gate.PAUSE, binding):
+        return False
+    if binding.dangling or binding.current is None:
+        return True  # whoever wanted the change, no task starts without it
     quarantine = binding.current.aside_for(binding.service.id)
     if quarantine is None:
         return True  # the rollout is blocked: its tasks cannot start
@@ -120,11 +122,12 @@ def _would_rerun(case: _Case, binding: Binding) -> Hold | None:
 
 def _lease_unconfirmed(_: _Case, binding: Binding) -> Hold | None:
     """Hold until the wanted credential is known to be valid."""
-    if binding.back:
-        return None  # a rollback must work while Vault is down
-    if binding.wanted and (hold := binding.target.unproven.get(binding.wanted.id)):
-        return replace(hold, service=binding.service.name)
-    return None
+    hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
+    if hold is None or binding.back:
+        return None  # ``_rollback_lease_in_doubt`` checks a rollback, which may restore several
+    if hold.reason in VAULT_AWAY and passes(Gate.VAULT_DOWN, binding):
+        return None
+    return replace(hold, service=binding.service.name)
 
 
 def _busy(case: _Case, binding: Binding) -> Hold | None:
@@ -143,8 +146,7 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
         return None  # Swarm's rollback has outlasted rollout.timeout
     if not by_swarm and _has_own_update(rollout):
         return None  # the running update is the bridge's own
-    if overdue and binding.urgent:
-        # A stuck update must not keep the service on a credential that expires.
+    if overdue and passes(Gate.STUCK_UPDATE, binding):
         rollout.add_forced_notice(binding, "somebody else's update of it has not finished")
         return None
 
@@ -199,7 +201,7 @@ def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> 
 def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
     """Hold a suspect until the service that failed on it has tried it alone."""
     version = binding.candidate
-    if version is None or binding.alone or binding.urgent:
+    if version is None or binding.alone or passes(Gate.SUSPECT_ELSEWHERE, binding):
         return None
     for service_id in version.quarantines(By.SUSPECT):
         other = case.others.get(service_id)
@@ -218,7 +220,7 @@ def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bo
         return False  # it will get no update for this secret
     if binding.target.suspect_for(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
-    if _is_above_limit(case, binding) and not binding.urgent:
+    if _is_above_limit(case, binding) and not passes(Gate.APPROVAL, binding):
         return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
     if not (rollout.unhealthy or stopped):
@@ -239,7 +241,7 @@ def _can_roll_back(case: _Case, rollout: ServiceRollout) -> bool:
 def _window_closed(case: _Case, binding: Binding) -> Hold | None:
     """Hold outside ``rollout.windows``, unless the service would fail without the change."""
     opening = opening_of(case.context.rollout.windows, case.context.now)
-    if opening is None or binding.cannot_wait:
+    if opening is None or passes(Gate.WINDOW, binding):
         return None
     if passes_windows(binding.wanted, case.context.swarm):
         return None
@@ -249,7 +251,7 @@ def _window_closed(case: _Case, binding: Binding) -> Hold | None:
 
 def _blocked(case: _Case, binding: Binding) -> Hold | None:
     """Retry a blocked rollout with backoff: no event announces that a registry is back."""
-    if case.block is None or binding.back:
+    if case.block is None or not is_retry_of_block(binding):
         return None
     version, block = case.block
     service = binding.service
@@ -292,7 +294,7 @@ def _would_queue(rollout: ServiceRollout, binding: Binding, block: Blocked) -> b
 def _drift_held(case: _Case, binding: Binding) -> Hold | None:
     """With ``on_drift: hold``, leave a service on the version that somebody moved it to."""
     service, wanted = binding.service, binding.wanted
-    if not case.context.rollout.holds_drift or binding.cannot_wait:
+    if not case.context.rollout.holds_drift or passes(Gate.DRIFT, binding):
         return None
     if binding.on_alias:
         return None  # deploys are expected to name the alias
@@ -346,9 +348,9 @@ def _damped_until(binding: Binding, context: Context) -> float | None:
     if repeats < 1:
         return None  # the first repair is sent at once
     longest = LONGEST_DAMPING
-    if binding.lost:
+    if binding.damage in (Damage.MISSING_FILE, Damage.REMOVED_SECRET):
         longest = FIRST_DAMPING  # tasks fail without the file
-    elif binding.has_ended:
+    elif binding.has_ended or (binding.damage and is_crashing(binding.service, context)):
         longest = min(DAMPING_IN_LOCKOUT, context.rollout.timeout)  # as for a new generation
     return sent_times[-1] + backoff_delay(repeats, FIRST_DAMPING, longest)
 
@@ -389,8 +391,10 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
     for binding in rollout.ready:
         if binding.name in first:
             continue
-        if binding.has_ended and not binding.alone:
-            continue  # an update that leaves a dead credential in place may be bound to fail (I17)
+        # A suspect shares the update only if the engine would refuse that without it.
+        gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
+        if passes(gate, binding):
+            continue
         yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
@@ -430,17 +434,14 @@ def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
     Nothing is known about an interrupted update, so all other changes then come along.
     """
     open_secrets = {change.secret for change in rollout.status.changes}
-    for binding in rollout.ready:
-        if binding.name in open_secrets:
-            return  # a newer version replaces the candidate
-        if binding.leaked or binding.lost:
-            return  # a leaked credential or a missing file cannot wait for a bake
+    if any(binding.name in open_secrets for binding in rollout.ready):
+        return  # a newer version replaces the candidate
 
     candidates = _docker_names(rollout, open_secrets)
     message = f"{candidates} has yet to show that {rollout.service.name} works on it"
-    urgent = [binding for binding in rollout.ready if binding.urgent]
-    if urgent:
-        for binding in urgent:
+    interrupting = [binding for binding in rollout.ready if passes(Gate.BAKE, binding)]
+    if interrupting:
+        for binding in interrupting:
             rollout.add_forced_notice(binding, message)
         return
     for binding in rollout.ready:
@@ -453,24 +454,19 @@ def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
 
 
 def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
-    """Try a suspect at once if the present credential expires: the service may never recover."""
+    """Try a suspect at once if the service may never recover without it."""
     ready = case.rollout.ready
-    if not any(binding.alone and _credential_ends(binding) for binding in ready):
+    if not any(binding.alone and passes(Gate.HEALTH, binding) for binding in ready):
         return
     for binding in ready:
-        if not _credential_ends(binding):
+        if not (passes(Gate.HEALTH, binding) or passes(Gate.SOLO_UPDATE, binding)):
             yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
-
-
-def _credential_ends(binding: Binding) -> bool:
-    """A pipeline's credential is never urgent, since it obeys windows, but it ends all the same."""
-    return bool(binding.urgent) or binding.has_ended
 
 
 def _suspects_alone(case: _Case) -> Iterator[Hold]:
     """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
     rollout = case.rollout
-    suspects = [b for b in rollout.ready if b.alone and not _credential_ends(b)]
+    suspects = [b for b in rollout.ready if b.alone and not passes(Gate.HEALTH, b)]
     moving = rollout.moving or rollout.service.update in MOVING
     stopped = bool(rollout.status.changes) and not moving
     if rollout.unhealthy or stopped:
@@ -571,8 +567,13 @@ def _is_being_created(binding: Binding, context: Context) -> bool:
 
 def _settling(case: _Case) -> Iterator[Hold]:
     """Wait ``settle`` after the last change, but at most ``settle_max`` after the first."""
-    ready, settings = case.rollout.ready, case.context.rollout
-    if not settings.settle or any(binding.urgent for binding in ready):
+    settings = case.context.rollout
+    if not settings.settle:
+        return
+    if any(passes(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
+        return  # the others share that restart; only a repair brings nothing new along
+    ready = [binding for binding in case.rollout.ready if not passes(Gate.SETTLE, binding)]
+    if not ready:
         return
     seen_times = [_first_seen(binding, case.context) for binding in ready]
     until = min(max(seen_times) + settings.settle, min(seen_times) + settings.settle_max)
@@ -601,7 +602,7 @@ def _needs_approval(case: _Case) -> Iterator[Hold]:
     for binding in case.rollout.ready:
         if not _is_above_limit(case, binding):
             continue
-        if binding.urgent:
+        if passes(Gate.APPROVAL, binding):
             case.rollout.add_forced_notice(binding, setting)
         else:
             message = f"{case.unapproved} services would be rolled, and {setting}"
@@ -689,7 +690,7 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
     for rollout in rollouts:
         if rollout.service.reruns:
             continue  # no task of a job is restarted
-        # A rollback in between must not bring the count below the limit.
+        # A rollback or repair in between must not bring the count below the limit.
         changes = (binding.postponed or binding for binding in rollout.bindings.values())
         if any(_is_unapproved(binding, context) for binding in changes):
             rollout.is_counted = True
@@ -700,18 +701,14 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
 def _apply_rules(case: _Case) -> None:
     rollout, context = case.rollout, case.context
     rollout.defer(_gate_holds(case))
-    # No update succeeds without these changes, so they would wait for their turn for ever.
-    dangling = {binding.name for binding in rollout.ready if binding.dangling}
     for rule in RULES:
         if rollout.ready:
-            holds = rule(case)
-            rollout.defer(h for h in holds if h.secret not in dangling or h.reason not in _TURNS)
+            rollout.defer(rule(case))
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
     if opening_of(context.rollout.windows, context.now) is not None:
         for binding in rollout.ready:
-            if binding.urgent:
-                rollout.add_forced_notice(binding, "rollout.windows is closed")
+            rollout.add_forced_notice(binding, "rollout.windows is closed")
 
 
 def _gate_holds(case: _Case) -> Iterator[Hold]:

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.damage import Damage, damage_of, dangling_references, repair_versions
 from bridge.decide.rollout.rollback import (
     Rollback,
     awaits_verdict_of_try,
@@ -60,9 +61,10 @@ class Binding:
         ends: A warning that the engine will stop expanding the file as a template; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
-        dangling: Whether the spec names a Docker secret that is gone, as after a rollback to a
-            previous spec. No task starts then, and the engine refuses any update that keeps it.
-        postponed: The held change to a newer version, if this rollback takes its place.
+        damage: What keeps the spec from working; None if nothing is known to.
+        is_repair: Whether ``wanted`` mends that damage, and is nothing new to the service.
+        repair: The change to the last good version, which takes this one's place if it is held.
+        postponed: The held change to a newer version, if this rollback or repair takes its place.
     """
 
     service: Service
@@ -77,7 +79,9 @@ class Binding:
     ends: str = ""
     on_alias: bool = False
     unknown_alias: str | None = None
-    dangling: bool = False
+    damage: Damage | None = None
+    is_repair: bool = False
+    repair: Binding | None = None
     postponed: Binding | None = None
 
     @property
@@ -104,6 +108,11 @@ class Binding:
         return hold is not None and hold.reason == Reason.LOOKING_AGAIN
 
     @property
+    def dangling(self) -> bool:
+        """Whether the spec names a Docker secret that is gone, as after Swarm's rollback."""
+        return self.damage == Damage.REMOVED_SECRET
+
+    @property
     def lost(self) -> bool:
         """Whether the service has lost the file: by a stack deploy, or with its Docker secret."""
         if self.files.references:
@@ -121,7 +130,10 @@ class Binding:
 
     @property
     def cannot_wait(self) -> bool:
-        """Whether the service fails, or soon will, without this change."""
+        """Whether the service fails, or soon will, without this change.
+
+        Kept for programs that call it. The gates ask ``exceptions.passes``.
+        """
         return bool(self.back or self.urgent or self.lost)
 
     @property
@@ -189,10 +201,13 @@ def bindings_by_service(
                 former_names=secret.former_names,
             )
             binding = _bind(service, target, own, files, swarm, secret.name in apply_fields)
-            binding = _hold_forbidden(binding, listed.get(service.name, ()), context)
-            by_service.setdefault(service.id, {})[secret.name] = _with_alias(binding, context)
+            entries = listed.get(service.name, ())
+            binding = _with_alias(_hold_forbidden(binding, entries, context), context)
+            if damage := damage_of(service, target, binding.current, files, context):
+                binding = _with_repair(replace(binding, damage=damage), files, entries, context)
+            by_service.setdefault(service.id, {})[secret.name] = binding
     for bindings in by_service.values():
-        bindings.update(_hold_conflicts(bindings, swarm))
+        bindings.update(hold_conflicts(bindings, swarm))
     return by_service
 
 
@@ -232,6 +247,36 @@ def _hold_forbidden(binding: Binding, files: tuple[FileFields, ...], context: Co
     return binding
 
 
+def _with_repair(
+    binding: Binding, files: Files, entries: tuple[FileFields, ...], context: Context
+) -> Binding:
+    """Mark the change of a broken spec as its repair, or else add one to the last good version."""
+    current, wanted, swarm = binding.current, binding.wanted, context.swarm
+    if binding.dangling and binding.swap and current and wanted and wanted.order == current.order:
+        return replace(binding, is_repair=True)  # the same value, from its alias or mirrored again
+    unchanged = replace(binding, files=files, swap=None, hold=None, is_repair=True)
+    for version in repair_versions(binding.service, binding.target, current):
+        if version == wanted and binding.swap:
+            return replace(binding, is_repair=True)
+        if not _may_replace_change(unchanged, version, swarm):
+            continue
+        repair = _bind_forward(replace(unchanged, wanted=version), version, swarm, alone=False)
+        if _hold_forbidden(repair, entries, context).swap:
+            return replace(binding, repair=replace(repair, postponed=binding))
+    return binding
+
+
+def _may_replace_change(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a broken service may get a version other than the wanted one."""
+    if binding.back:
+        return False  # the rules for rollbacks have chosen among the older versions
+    if binding.urgent and version.id in binding.target.urgent:
+        return False  # the service would have to leave that credential at once too
+    if _stays(binding, version) and not binding.dangling:
+        return False
+    return _obstacle_hold(binding, version, swarm) is None
+
+
 def _with_alias(binding: Binding, context: Context) -> Binding:
     configured = binding.target.secret.aliases
     if not configured:
@@ -267,14 +312,7 @@ def _bind(
     wanted = suspect or target.for_service(service.id)
     if current and awaits_verdict_of_try(current, service) and current in target.mirrors:
         wanted = current  # any write would replace the suspect's one try
-    binding = Binding(
-        service=service,
-        target=target,
-        current=current,
-        wanted=wanted,
-        files=files,
-        dangling=bool(_dangling(files, swarm)),
-    )
+    binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
         return _bind_rollback(binding, Files(references=references), current, rollback)
     if wanted is None or _stays(binding, wanted):
@@ -291,16 +329,10 @@ def _bind(
 
 def _has_only(version: SecretVersion, ids: set[str], files: Files, swarm: SwarmView) -> bool:
     """Return whether a service with the versions ``ids`` has no other, nor an unknown alias."""
-    if any(ref.file in version.available for ref in _dangling(files, swarm)):
+    if any(ref.file in version.available for ref in dangling_references(files, swarm)):
         return False  # an alias has the bytes of the Docker secret that is gone
     has_unknown = any(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references)
     return ids == {version.id} and not has_unknown
-
-
-def _dangling(files: Files, swarm: SwarmView) -> list[Reference]:
-    if swarm.blind:
-        return []  # a Docker secret that is not understood still exists
-    return [ref for ref in files.references if not swarm.exists(ref.docker_id or ref.secret_id)]
 
 
 def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
@@ -424,6 +456,7 @@ def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
         return None
     files = Files(references=service.references_to(version.id for version in target.own))
     unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
+    unchanged = replace(unchanged, is_repair=False, repair=None)
     back = _bind_rollback(unchanged, files, current, rollback)
     return back if back.swap else None
 
@@ -462,7 +495,7 @@ def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: 
     return ""
 
 
-def _hold_conflicts(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
+def hold_conflicts(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
     """Return the bindings whose new files collide with another secret's, each with a hold.
 
     Service labels can request such files. The engine would refuse the whole update, and so hold up

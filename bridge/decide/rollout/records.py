@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import count_before_scaling
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits
@@ -43,7 +44,7 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
         record = _new_record(rollout, binding, version, run)
         put = {ROLL + service.id: record.write()}
-        if latest and not binding.back:
+        if latest and is_retry_of_block(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
             retry = replace(mark, at=at, seen="", back=False, again=True)
@@ -55,6 +56,15 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
         if binding.alone or not written or replace(written, at=at) != record:
             why = f"{service.name} is about to be rolled to it"
             yield Annotate.on(version, reason=Reason.NEW_VERSION, why=why, put=put)
+
+
+def is_retry_of_block(binding: Binding) -> bool:
+    """Return whether a change of a service with a blocked rollout counts as the retry of that."""
+    if not passes(Gate.BLOCKED, binding):
+        return True
+    if binding.back or binding.wanted is None:
+        return False
+    return binding.service.id in binding.wanted.blocks  # the repair itself was blocked
 
 
 def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> RollRecord | None:
@@ -124,7 +134,7 @@ def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
     """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
     if rollout.status.changes:
         return False
-    return not any(binding.back or binding.has_ended for binding in rollout.bindings.values())
+    return not any(b.back or b.has_ended or b.damage for b in rollout.bindings.values())
 
 
 def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
@@ -134,7 +144,7 @@ def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
         return False
     record = version.open_record(service_id)
     had_version = version.rolled(service_id) and not version.untried(service_id)
-    return bool(record and record.repairs) or had_version or binding.lost
+    return bool(record and record.repairs) or had_version or binding.lost or binding.is_repair
 
 
 def was_sent_back(binding: Binding) -> bool:
@@ -313,7 +323,9 @@ def records_over(
         if not abandoned:
             continue
         for rollout in rollouts:
-            if _needs_record(rollout.service, version, target):
+            binding = rollout.bindings[target.secret.name]
+            is_repair = binding.is_repair and binding.wanted == version
+            if is_repair or _needs_record(rollout.service, version, target):
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):
             why = "rolls to it that will not go on are forgotten"

@@ -103,15 +103,17 @@ def _was_due(rollout: ServiceRollout, at: float) -> bool:
     return any(version.created <= at for version in versions)
 
 
-def _rank(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[bool, bool, int, bool]:
+def _rank(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[int, ...]:
     """Return the sort key that decides which service is updated first.
 
-    Rollbacks come first, then the rollouts in ``first``, earlier waves, and services that lack
-    tasks: the update may cure those.
+    Rollbacks come first, then broken specs, the rollouts in ``first``, earlier waves, and services
+    that lack tasks: the update may cure those.
     """
     orders = (waves_for(b.target.secret, rollout.context.desired) for b in rollout.ready)
     wave = min(wave_of(rollout.service.name, waves) for waves in orders)
-    return not rollout.rolls_back, rollout not in first, wave, not rollout.status.lacks_tasks
+    is_intact = not any(binding.damage for binding in rollout.ready)
+    has_tasks = not rollout.status.lacks_tasks
+    return not rollout.rolls_back, is_intact, rollout not in first, wave, has_tasks
 
 
 def _why_no_place(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
@@ -173,6 +175,8 @@ def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     service_id = rollout.service.id
     if any(binding.dangling for binding in rollout.ready):
         return Reason.DRIFTED, "its spec names a Docker secret that was removed"
+    if any(binding.is_repair and binding.postponed for binding in rollout.ready):
+        return Reason.DRIFTED, "it gets the last good version again, since the newest one is held"
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"

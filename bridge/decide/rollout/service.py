@@ -152,10 +152,11 @@ class ServiceRollout:
         )
 
     def hold(self, hold: Hold) -> None:
-        """Add a hold, and report it unless that would hide a failure with missing tasks."""
+        """Add a hold, and report it unless that would hide missing tasks or a crash loop."""
         self.holds.append(hold)
         present = self.conditions[hold.secret]
-        if not (self.status.lacks_tasks and present.state == State.DEGRADED):
+        is_failing = self.status.lacks_tasks or (self.observed.crashing and not hold.waits)
+        if not (is_failing and present.state == State.DEGRADED):
             state = State.ROLLING if hold.waits else State.HELD
             self.report(hold.secret, state, hold.reason, hold.message)
         elif self.service.is_job and not hold.waits:
@@ -173,15 +174,16 @@ class ServiceRollout:
 
     def add_forced_notice(self, binding: Binding, despite: str) -> None:
         """Announce that an urgent change overrides a hold, which ``despite`` describes."""
+        if not binding.urgent:
+            return  # only an expiry is announced
         message = f"{binding.urgent}, so it is rolled though {despite}"
         self.notices.append(binding.held(Reason.FORCED_BY_EXPIRY, message))
 
     def forces(self, binding: Binding, despite: str) -> bool:
         """Return whether an expiring credential overrides a hold, and add the notice if so.
 
-        Kept for programs that call it. The rules test ``Binding.urgent``, which changes nothing,
-        and then call ``add_forced_notice``.
+        Kept for programs that call it. The rules ask ``passes``, which changes nothing, and
+        then call ``add_forced_notice``.
         """
-        if binding.urgent:
-            self.add_forced_notice(binding, despite)
+        self.add_forced_notice(binding, despite)
         return bool(binding.urgent)

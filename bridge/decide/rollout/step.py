@@ -8,13 +8,19 @@ from dataclasses import dataclass, field
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, total
 from bridge.decide.rollout.admission import admit
-from bridge.decide.rollout.bindings import Binding, bindings_by_service, rollback_instead
+from bridge.decide.rollout.bindings import (
+    Binding,
+    bindings_by_service,
+    hold_conflicts,
+    rollback_instead,
+)
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.proof import partly_proved_version
 from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
+from bridge.decide.rollout.unrepaired import hold_beside_removed_secret, report_held_failure
 from bridge.decide.rollout.waves import hold_later_waves
 from bridge.decide.versions.aliases import Aliases, aliases_of
 from bridge.decide.versions.choose import unread_service
@@ -57,14 +63,19 @@ def move_services(
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
     rollouts, users = _admitted(bound, targets, requested, context)
-    # A newer version may spare a service its rollback, but only if the service can have it now.
-    if stranded := _stranded(rollouts):
+    # A newer version may spare a service its rollback or repair, but only if it can have it now.
+    # One fallback may hold up the change of another secret, which then falls back too.
+    while stranded := _stranded(rollouts):
         wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
-        for rollout, rollbacks in stranded.items():
-            bound[rollout.service.id] = {**rollout.bindings, **rollbacks}
+        for rollout, fallbacks in stranded.items():
+            bindings = {**rollout.bindings, **fallbacks}
+            bound[rollout.service.id] = bindings | hold_conflicts(bindings, context.swarm)
         rollouts, users = _admitted(bound, targets, requested, context)
         for rollout in rollouts:
-            rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the rollback
+            rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the fallback
+    for rollout in rollouts:
+        hold_beside_removed_secret(rollout)
+        report_held_failure(rollout)
     aliases = _gather_for_aliases(targets, users, context)
     updates = Decision(chains=schedule(rollouts, context))
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
@@ -101,10 +112,16 @@ def _admitted(
 
 
 def _stranded(rollouts: Sequence[ServiceRollout]) -> dict[ServiceRollout, dict[str, Binding]]:
-    """Return the services that a hold keeps on a failed version, with their rollbacks by secret."""
+    """Return the services that a hold keeps on a failed version or a broken spec.
+
+    Each comes with its rollbacks and repairs, by secret.
+    """
     stranded: dict[ServiceRollout, dict[str, Binding]] = {}
     for rollout in rollouts:
         ready = {binding.name for binding in rollout.ready}
+        for name, binding in rollout.bindings.items():
+            if binding.repair and name not in ready:
+                stranded.setdefault(rollout, {})[name] = binding.repair
         for hold in rollout.holds:
             if hold.secret in ready:
                 continue  # the hold concerns the present version, which is being replaced

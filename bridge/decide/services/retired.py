@@ -97,6 +97,11 @@ def _retirement_times(service: Service, target: Target, hand_made: HandMade) -> 
     return retired
 
 
+def is_retired(version: SecretVersion, target: Target) -> bool:
+    """Return whether services have left a version for good, so that its value may be revoked."""
+    return _retired_since(version, target) is not None
+
+
 def _retired_since(version: SecretVersion, target: Target) -> float | None:
     if withheld(version, Purpose.DEPLOY, target.facts_of(version)) is None:
         return None

@@ -177,10 +177,18 @@ def left_by_hand(
     """
     moved_away: dict[str, list[str]] = {}
     for service_id in sorted({service_id for version in versions for service_id in version.about}):
-        newest = next((v for v in versions if not v.is_quarantined_for(service_id)), None)
         service = swarm.service_by_id.get(service_id)
-        if newest and service and newest.rolled(service_id) and newest.id not in service.secret_ids:
-            moved_away.setdefault(newest.id, []).append(service_id)
+        if service is None:
+            continue
+        # A newer version than the one that it left may be held, and never have reached it.
+        for version in versions:
+            if version.is_quarantined_for(service_id):
+                continue
+            if version.id in service.secret_ids or version.is_rolling_to(service_id):
+                break
+            if version.rolled(service_id):
+                moved_away.setdefault(version.id, []).append(service_id)
+                break
     return tuple(
         (version, moved_away[version.id]) for version in versions if version.id in moved_away
     )

@@ -1,0 +1,95 @@
+"""Recognises a spec that cannot run, and lists the versions that may repair it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from enum import Enum, auto
+
+from bridge.decide.context import Context
+from bridge.decide.services.files import Files
+from bridge.decide.services.retired import is_retired, last_rollout
+from bridge.decide.versions.target import Target
+from bridge.decide.versions.withheld import Purpose, is_usable
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Reference, Service
+from bridge.model.swarm.view import SwarmView
+
+
+class Damage(Enum):
+    """The way in which somebody has broken a service's spec."""
+
+    MISSING_FILE = auto()  # a deploy has dropped a reference
+    RETIRED_VERSION = auto()  # it names a value that may be revoked
+    REMOVED_SECRET = auto()  # no task starts, and the engine refuses any update that keeps it
+
+
+def damage_of(
+    service: Service, target: Target, current: SecretVersion | None, files: Files, context: Context
+) -> Damage | None:
+    """Return what is wrong with a service's references to one secret; None if they can work."""
+    if dangling_references(files, context.swarm):
+        return Damage.REMOVED_SECRET
+    if current and is_retired(current, target):
+        return Damage.RETIRED_VERSION
+    if current is None and _has_replaced_secret(service, target, files, context.swarm):
+        return Damage.RETIRED_VERSION
+    if not files.references and _had_file(service, target):
+        return Damage.MISSING_FILE
+    # No record shows that a recreated service had its file, or which of several files one had. If
+    # it runs without, the configuration has only just added the file, and that is no repair.
+    if files.adds and is_crashing(service, context):
+        return Damage.MISSING_FILE
+    return None
+
+
+def dangling_references(files: Files, swarm: SwarmView) -> list[Reference]:
+    """Return the references to Docker secrets that were removed."""
+    if swarm.blind:
+        return []  # a Docker secret that is not understood still exists
+    return [ref for ref in files.references if not swarm.exists(ref.docker_id or ref.secret_id)]
+
+
+def is_crashing(service: Service, context: Context) -> bool:
+    """Return whether tasks fail again and again on a service's present spec."""
+    return context.swarm.history_of(service).failure_loop(context.now) is not None
+
+
+def _has_replaced_secret(service: Service, target: Target, files: Files, swarm: SwarmView) -> bool:
+    """Return whether a service without a version is back on the hand-made secret that it left."""
+    if all(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references):
+        return False  # deploys are expected to name the alias
+    version, _ = last_rollout(service, target)
+    if version is None or version.quarantined:
+        return False  # the hand-made secret may be its rollback target
+    return bool(version.good) and version.has_baked(service.id)
+
+
+def _had_file(service: Service, target: Target) -> bool:
+    for version in target.own:
+        if version.is_quarantined_for(service.id):
+            continue  # a rollback may have taken the file away
+        if version.rolled(service.id) or version.has_baked(service.id):
+            return True
+        # A version that came with a deploy has no record.
+        was_in_spec = version.id in (service.previous or ())
+        if was_in_spec and version.good and not version.blocked:
+            return True
+    return False
+
+
+def repair_versions(
+    service: Service, target: Target, current: SecretVersion | None
+) -> Iterator[SecretVersion]:
+    """Yield the versions that are nothing new to a service, and not withheld (I15); best first."""
+
+    def may_have(version: SecretVersion) -> bool:
+        facts = replace(target.facts_of(version), service_id=service.id)
+        return is_usable(version, Purpose.ROLLOUT, facts)
+
+    if current and not current.quarantined and may_have(current):
+        yield current  # its alias, or its other files, may be all that the service lacks
+    for version in target.mirrors:
+        works_here = version.has_baked(service.id) and not version.quarantined
+        if (version.good or works_here) and may_have(version):
+            yield version

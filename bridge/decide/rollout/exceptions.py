@@ -1,0 +1,112 @@
+"""The table of the changes that pass a gate: a hold delays a new version, and never a repair.
+
+Every gate that has an exception asks ``passes``. A gate that is not listed here holds all changes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from enum import Enum, auto
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.damage import Damage
+
+
+class Need(Enum):
+    """A reason why a change should not wait. Each ``Damage`` is one too."""
+
+    ROLLBACK = auto()  # the service's version is quarantined or blocked
+    EXPIRING = auto()  # its credential is about to expire, or no longer works
+    ENDED = auto()  # its credential is retired, revoked or expired
+    LEAKED = auto()  # an operator wants its credential revoked at once
+
+
+class Gate(Enum):
+    """A reason to hold a change."""
+
+    PAUSE = auto()  # also a lost state config, which may have held one
+    DRIFT = auto()  # `on_drift: hold`
+    WINDOW = auto()
+    APPROVAL = auto()
+    WAVE = auto()
+    SETTLE = auto()
+    SUSPECT_ELSEWHERE = auto()  # another service has yet to try the version alone
+    VAULT_DOWN = auto()  # the lease of the wanted credential cannot be looked up
+    STUCK_UPDATE = auto()  # somebody else's update has outlasted `rollout.timeout`
+    BLOCKED = auto()  # the backoff after a rollout whose tasks did not start
+    BAKE = auto()  # another secret's rollout has yet to prove itself on the service
+    TURN = auto()  # another secret is rolled back first, or its failing version is replaced
+    SOLO_UPDATE = auto()  # a suspect's try, or the update that frees an alias, carries nothing else
+    HEALTH = auto()  # a suspect is tried only on a healthy service
+    ALIAS_SWITCH = auto()  # a service that a deploy sent back stays on the alias until the switch
+
+
+_Row = Mapping[Need | Damage, Callable[[Binding], bool]]
+
+
+def _always(_: Binding) -> bool:
+    return True
+
+
+def _is_repair(binding: Binding) -> bool:
+    return binding.is_repair
+
+
+def _is_repair_or_last_resort(binding: Binding) -> bool:
+    """Without a good version, a new one is better than no file. A retired value may still work."""
+    return binding.is_repair or binding.lost
+
+
+_ROLLBACK: _Row = {Need.ROLLBACK: _always}
+_EXPIRING: _Row = {Need.EXPIRING: _always}
+_REPAIRS: _Row = dict.fromkeys(Damage, _is_repair)
+_LOST_FILES: _Row = {
+    Damage.MISSING_FILE: _is_repair_or_last_resort,
+    Damage.REMOVED_SECRET: _always,
+}
+
+EXCEPTIONS: Mapping[Gate, _Row] = {
+    # These two are the operator's word. But nobody chooses a removed Docker secret, and it keeps
+    # all other secrets from the service (I8). Nor is a missing file a choice of version.
+    Gate.PAUSE: {**_ROLLBACK, Damage.REMOVED_SECRET: _is_repair},
+    Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
+    # These say when tasks may restart, and a broken service has none to spare from that.
+    Gate.WINDOW: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    Gate.SETTLE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    # These doubt the new version itself, so it is no last resort.
+    Gate.APPROVAL: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
+    Gate.WAVE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
+    Gate.SUSPECT_ELSEWHERE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
+    Gate.VAULT_DOWN: {**_ROLLBACK, **_REPAIRS},
+    Gate.STUCK_UPDATE: {**_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
+    Gate.BAKE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
+    Gate.ALIAS_SWITCH: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
+    # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).
+    Gate.TURN: {**_ROLLBACK, **_REPAIRS, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
+    Gate.SOLO_UPDATE: {**_REPAIRS, Damage.REMOVED_SECRET: _always},
+    # The service may never recover without the suspect.
+    Gate.HEALTH: {**_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
+}
+"""The condition under which a change with a need passes a gate. Without an entry it is held."""
+
+
+def passes(gate: Gate, binding: Binding) -> bool:
+    """Return whether a change goes ahead although a gate is closed."""
+    row = EXCEPTIONS[gate]
+    return any(need in row and row[need](binding) for need in _needs(binding))
+
+
+def _needs(binding: Binding) -> Iterator[Need | Damage]:
+    if binding.repair:
+        return  # a good version meets the need, so the new one can wait
+    if binding.back:
+        yield Need.ROLLBACK
+    if binding.urgent:
+        yield Need.EXPIRING
+    if binding.has_ended:
+        yield Need.ENDED
+    if binding.leaked:
+        yield Need.LEAKED
+    if binding.damage:
+        yield binding.damage

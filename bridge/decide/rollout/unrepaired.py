@@ -1,0 +1,109 @@
+"""Holds and reports for a service that stays broken, because the change that it needs is held."""
+
+from __future__ import annotations
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.damage import Damage
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.advice.step import Shell, Step
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Family, Reason, State
+
+
+def hold_beside_removed_secret(rollout: ServiceRollout) -> None:
+    """Hold an update that would keep a removed Docker secret: the engine would refuse it."""
+    if not rollout.ready:
+        return
+    blocker = next((binding for binding in _unchanged(rollout) if binding.dangling), None)
+    if blocker is None:
+        return
+    message = (
+        f"Swarm accepts no update of {rollout.service.name} until the secret {blocker.name} is"
+        f" replaced: {_describe_damage(blocker, rollout)}"
+    )
+    hold = _hold_of(blocker, rollout)
+    if blocker.target.create or blocker.name in rollout.reverted or (hold and hold.waits):
+        rollout.defer(b.held(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready)
+        return
+    status = Shell(("vault-bridge", "status", blocker.name), only_shows=True)
+    steps = (Step(f"take the step that the status of {blocker.name} gives", status),)
+    rollout.defer(b.held(Reason.SWARM_REFUSED, message, steps=steps) for b in rollout.ready)
+
+
+def report_held_failure(rollout: ServiceRollout) -> None:
+    """Let no hold hide that a service fails, and no failure hide the hold of its cure."""
+    if rollout.service.torn or rollout.service.reruns:
+        return  # nothing is known of the first, and a job has its own reports
+    failure = _failure(rollout)
+    if failure is None:
+        return
+    for binding in _unchanged(rollout):
+        hold = _hold_of(binding, rollout)
+        if hold and hold.waits and hold.reason.family != Family.GATE:
+            continue  # the change follows shortly
+        is_gated = hold is not None and keeps_cure_away(hold)
+        if is_gated or (binding.damage and not binding.target.create):
+            _degrade(rollout, binding, failure, hold)
+
+
+def keeps_cure_away(hold: Hold) -> bool:
+    """Return whether a hold keeps a change from a service until somebody takes the hold's step."""
+    if not hold.service:
+        return False
+    if hold.reason.family in (Family.GATE, Family.WITHDRAWN):
+        return True
+    return hold.reason in (Reason.DRIFTED, Reason.STATE_LOST, Reason.SWARM_REFUSED)
+
+
+def _failure(rollout: ServiceRollout) -> str | None:
+    """Describe how a service fails; None if it does not, or if its open rollout may be why."""
+    observed = rollout.observed
+    is_damaged = any(binding.damage for binding in _unchanged(rollout))
+    if observed.crashing and (is_damaged or not rollout.moving):
+        return observed.crashing
+    if not is_damaged or rollout.moving:
+        return None
+    if rollout.status.lacks_tasks:
+        return observed.progress.story
+    if rollout.service.desired_tasks and any(b.dangling for b in _unchanged(rollout)):
+        return "it cannot start a new task"
+    return None
+
+
+def _degrade(rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold | None) -> None:
+    present = rollout.conditions[binding.name]
+    if present.state == State.DEGRADED:
+        if present.reason != Reason.SERVICE_UNHEALTHY:
+            return  # a verdict on a version says more
+        failure = present.message
+    parts = [failure]
+    if binding.damage:
+        parts.insert(0, _describe_damage(binding, rollout))
+    if hold and hold.message != failure:
+        parts.append(f"its update is held: {hold.message}")
+    message = "; ".join(parts)
+    rollout.report(binding.name, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, present.steps)
+
+
+def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:
+    if binding.damage == Damage.MISSING_FILE:
+        return f"its spec lacks a file of {binding.name}"
+    # A binding without a change lists only versions, and a removed secret may be known as none.
+    references = binding.files.references or rollout.service.named_as_by_hand(binding.name)
+    if binding.damage == Damage.RETIRED_VERSION:
+        fate = "retired"
+    else:
+        fate = "removed"
+        exists = rollout.context.swarm.exists
+        references = tuple(ref for ref in references if not exists(ref.docker_id or ref.secret_id))
+    names = ", ".join(dict.fromkeys(ref.secret_name for ref in references))
+    return f"its spec names the {fate} Docker secret {names or f'of {binding.name}'}"
+
+
+def _unchanged(rollout: ServiceRollout) -> list[Binding]:
+    ready = {binding.name for binding in rollout.ready}
+    return [binding for name, binding in rollout.bindings.items() if name not in ready]
+
+
+def _hold_of(binding: Binding, rollout: ServiceRollout) -> Hold | None:
+    return next((hold for hold in reversed(rollout.holds) if hold.secret == binding.name), None)
