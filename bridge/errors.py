@@ -4,6 +4,7 @@
 
     BridgeError                 what is wrong, where, and what to do about it
     ├── ConfigError             the configuration is invalid (lists all its problems)
+    ├── NeedsLinux              the command does not work on this operating system
     ├── PlanDiffers             a plan file differs from the changes that are due
     ├── ContentRefused          a Vault value cannot become the content of a Docker secret
     ├── VaultError
@@ -100,6 +101,12 @@ class ConfigError(BridgeError):
     def __init__(self, problems: tuple[Problem, ...]) -> None:
         self.problems = tuple(sorted(problems))
         super().__init__("\n".join(str(problem) for problem in self.problems))
+
+
+class NeedsLinux(BridgeError):
+    """The command works on the swarm, or beside a running bridge, and this is not Linux."""
+
+    exit_code = Exit.USAGE
 
 
 class PlanDiffers(BridgeError):

@@ -7,9 +7,13 @@ refuse() {
 	exit 2
 }
 
+[ "$(uname)" = Linux ] || refuse \
+	"The demo runs the bridge, which needs Linux. In a virtual machine with Debian or Ubuntu, clone this again and run:" \
+	"  sudo make demo"
+
 if [ -z "${DOCKER_HOST:-}" ]; then
-	[ "$(id -u) $(uname)" = "0 Linux" ] || refuse \
-		"The demo starts a private Docker engine, which needs root on Linux. Run one of:" \
+	[ "$(id -u)" = 0 ] || refuse \
+		"The demo starts a private Docker engine, which needs root. Run one of:" \
 		"  sudo make demo" \
 		"  DOCKER_HOST=unix:///var/run/docker.sock make demo    # on your own swarm manager"
 	exit 0

@@ -19,9 +19,11 @@ from click.core import ParameterSource
 from bridge import encode
 from bridge.cli.examples import EXAMPLES
 from bridge.cli.launched import prepared
+from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
+from bridge.runtime.system import is_linux
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -284,6 +286,12 @@ class Duration(click.Option):
         super().__init__(*args, metavar="DURATION", callback=seconds, **kwargs)
 
 
+_PORTABLE = frozenset(
+    ("completion", "config", "evidence", "init", "list", "notify", "policy", "wait")
+)
+"""The commands that need only Vault or a file, and so also work on macOS."""
+
+
 class _Command(click.Command):
     """A command that also has the common options, and sets up the log with them.
 
@@ -302,17 +310,24 @@ class _Command(click.Command):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
+        name = self._names(ctx)[0]
+        if name not in _PORTABLE and not is_linux():
+            raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
         options.log()
         ctx.obj = replace(options, config=prepared(options.config, str(self.name), ctx.params))
         return super().invoke(ctx)
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the examples last, just above the prompt."""
+    def _names(self, ctx: click.Context) -> list[str]:
+        """Return the words that name the command, such as ``config`` and ``show``."""
         names, parent = [str(self.name)], ctx.parent
         while parent and parent.parent:
             names, parent = [str(parent.info_name), *names], parent.parent
-        examples = EXAMPLES.get(" ".join(names), {})
+        return names
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the examples last, just above the prompt."""
+        examples = EXAMPLES.get(" ".join(self._names(ctx)), {})
         with formatter.section("Examples"):
             for description, line in examples.items():
                 formatter.write(f"{'':{formatter.current_indent}}# {description}\n")

@@ -13,6 +13,7 @@ import json
 import os
 import socket
 import struct
+import sys
 import threading
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -187,6 +188,8 @@ def _query(connection: socket.socket, *query: str) -> str:
 
 def _is_ours(connection: socket.socket) -> bool:
     """Return whether the other side runs as our user, or as root."""
+    if sys.platform != "linux":
+        return False  # only Linux says who the other side is in this way
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     user = _CREDENTIALS.unpack(raw)[1]
     return user in (0, os.geteuid())

@@ -14,10 +14,13 @@ LEAST_STEP = 0.5
 
 _READINGS = 3
 
+# macOS has no boot clock, but its monotonic clock goes on while the machine sleeps.
+_BOOT_CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+
 
 def boot_clock() -> float:
     """Return monotonic seconds that include time when the process or machine is suspended."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.clock_gettime(_BOOT_CLOCK)
 
 
 class Clock:

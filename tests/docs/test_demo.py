@@ -38,6 +38,18 @@ def test_demo_without_root_or_an_engine_suggests_both_and_installs_nothing(tmp_p
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.parametrize("host", ["", "unix://{}/none.sock"])
+def test_demo_on_macos_suggests_only_a_linux_machine(tmp_path, host):
+    uname = tmp_path / "uname"
+    uname.write_text("#!/bin/sh\necho Darwin\n")
+    uname.chmod(0o755)
+    path = f"{tmp_path}:{os.environ['PATH']}"
+    result = run("sh", "demo/requirements.sh", PATH=path, DOCKER_HOST=host.format(tmp_path))
+    assert result.returncode == 2
+    assert "virtual machine" in result.stderr
+    assert "DOCKER_HOST" not in result.stderr
+
+
 @pytest.mark.acceptance
 def test_demo_on_a_pulled_image_leaves_nothing_behind(run_directory):
     assert not missing(registry=True)
