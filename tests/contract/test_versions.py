@@ -9,6 +9,7 @@ from typing import Any
 import docker
 import pytest
 import requests
+from docker.utils import version_lt
 
 from tests.support.fakes import FakeEngine, Json
 from tests.support.swarm import IMAGE
@@ -32,14 +33,15 @@ class Side:
         self._api.close()
 
 
-@pytest.fixture(params=["fake", "real"])
+@pytest.fixture(params=["fake", "fake 29.0", "real"])
 def side(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Side]:
     if request.param == "real":
         engine = Side(request.getfixturevalue("swarm").host)
         yield engine
         engine.close()
         return
-    fake = FakeEngine(tmp_path)
+    versions = {"api": "1.52", "least": "1.44"} if request.param == "fake 29.0" else {}
+    fake = FakeEngine(tmp_path, **versions)
     engine = Side(fake.address)
     yield engine
     engine.close()
@@ -86,26 +88,29 @@ def test_a_refused_write_was_not_carried_out(side: Side) -> None:
 @pytest.mark.parametrize("status", [200, 404])
 def test_an_answer_names_the_engines_own_version(side: Side, status: int) -> None:
     path = "/info" if status == 200 else "/services/none"
-    for version in (side.own, "1.40"):
+    for version in (side.own, _shift_minor(side.own, -1)):
         answer = side.ask("GET", f"/v{version}{path}")
         assert (answer.status_code, answer.headers["Api-Version"]) == (status, side.own)
 
 
 def test_older_version_silently_drops_fields(side: Side) -> None:
-    created = side.ask("POST", f"/v{side.own}/services/create", json=_spec())
+    older, field, value = "1.40", "CapabilityAdd", ["CAP_NET_RAW"]
+    if version_lt(older, side.least):  # as in Engine 29.0 to 29.2
+        older, field, value = "1.45", "OomScoreAdj", 100
+    created = side.ask("POST", f"/v{side.own}/services/create", json=_spec(**{field: value}))
     path = f"/services/{created.json()['ID']}"
-    raw = side.ask("GET", f"/v1.40{path}").json()
-    assert raw["Spec"]["TaskTemplate"]["ContainerSpec"]["CapabilityAdd"] == ["CAP_NET_RAW"]
+    raw = side.ask("GET", f"/v{older}{path}").json()
+    assert raw["Spec"]["TaskTemplate"]["ContainerSpec"][field] == value
     index = {"version": raw["Version"]["Index"]}
-    answer = side.ask("POST", f"/v1.40{path}/update", params=index, json=raw["Spec"])
+    answer = side.ask("POST", f"/v{older}{path}/update", params=index, json=raw["Spec"])
     assert answer.status_code == 200
     spec = side.ask("GET", f"/v{side.own}{path}").json()["Spec"]
-    assert "CapabilityAdd" not in spec["TaskTemplate"]["ContainerSpec"]
+    assert field not in spec["TaskTemplate"]["ContainerSpec"]
     _remove(side, created)
 
 
-def _spec() -> Json:
-    container = {"Image": IMAGE, "CapabilityAdd": ["CAP_NET_RAW"]}
+def _spec(**fields: Any) -> Json:
+    container = {"Image": IMAGE, **fields}
     return {
         "Name": "vbc-versions",
         "TaskTemplate": {"ContainerSpec": container},
