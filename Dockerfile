@@ -3,7 +3,7 @@
 # The base is any image with glibc and CPython 3.11 or newer, with pip or the module venv. `make` passes
 # it by its digest, which a label of the image records. Nothing of it but the interpreter and
 # the libraries that are needed gets into the second stage: no shell, no package manager, no pip.
-ARG BASE
+ARG BASE=python:3.13-slim
 FROM ${BASE} AS collected
 COPY requirements/run.txt image/collect.py /build/
 # The bridge's own wheel, and whatever else shall not come from the index.
