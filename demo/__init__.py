@@ -1,1 +1,1 @@
-"""Three rotations on real servers, for people to watch: ``make demo``."""
+"""Rotations on real servers, for people to watch: ``make demo``."""

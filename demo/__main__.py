@@ -1,4 +1,4 @@
-"""Start the servers, then show three rotations or open a shell on them."""
+"""Start the servers, then show rotations or open a shell on them."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ import sys
 import click
 from rich.console import Console
 
+from demo.dual_validity import SECRET, DualValidity
+from demo.narrator import Narrator
 from demo.scene import CannotRun, Scene
 from demo.story import Story
 from tests.support.isolation import forget_host_settings
 from tests.support.processes import DidNotStart
 from tests.support.requirements import missing
-
-ROTATIONS = 3
 
 
 @click.command()
@@ -26,7 +26,7 @@ def main(*, shell: bool) -> None:
     console = Console(highlight=False)
     own_swarm = bool(os.environ.get("DOCKER_HOST"))
     forget_host_settings(keep_docker=own_swarm)
-    problems = missing(engine=not own_swarm)
+    problems = missing(engine=not own_swarm, postgres=not own_swarm and not shell)
     if problems:
         console.print("The demo's servers cannot run here yet:")
         for problem in problems:
@@ -38,7 +38,7 @@ def main(*, shell: bool) -> None:
         scene.set_up()
         if shell and not missing(engine=False, postgres=True):
             scene.start_database()
-        code = _shell(scene, console) if shell else _story(scene, console)
+        code = _shell(scene, console) if shell else _story(scene, console, own_swarm=own_swarm)
     except KeyboardInterrupt:
         console.print("Stopped.")
         code = 1
@@ -50,17 +50,37 @@ def main(*, shell: bool) -> None:
     sys.exit(code)
 
 
-def _story(scene: Scene, console: Console) -> int:
-    scene.write_config()
-    story = Story(scene=scene, console=console)
-    story.deploy("A deploy: the stack's file names the alias, and no version", 1, restarts=True)
-    for number in range(1, ROTATIONS + 1):
-        story.rotate(number)
-    story.deploy("The same file again: the rotations stay", ROTATIONS + 1, restarts=True)
-    story.deploy("And once more: nothing restarts", ROTATIONS + 1, restarts=False)
-    story.fail(ROTATIONS + 2)
-    story.close()
-    return 0 if story.complete else 1
+def _story(scene: Scene, console: Console, *, own_swarm: bool) -> int:
+    narrator = Narrator(scene, console)
+    # The tasks that log in mount this machine's Python and the database's socket.
+    credential = None if own_swarm else DualValidity(scene, narrator)
+    scene.write_config({SECRET: credential.entry()} if credential else {})
+    story = Story(scene=scene, narrator=narrator, shown_secret=scene.secret)
+    story.begin()
+    results = [
+        story.deploy("A deploy: the stack's file names the alias, and no version", 1),
+        story.rotate(2),
+    ]
+    if credential:
+        credential.start_service()
+    results.append(story.deploy("The same file again: the rotation stays", 2))
+    results.append(story.fail(3))
+    if credential:
+        story.shown_secret = SECRET
+        results.append(credential.rotate())
+    else:
+        console.print("\nTo see a database credential rotate too, run it without DOCKER_HOST.")
+
+    if not all(results):
+        console.print("\n[red]Not everything was as it should be.[/]")
+        narrator.run("vault-bridge", "status")
+        return 1
+    console.print(
+        "\nEvery task read every good value, the deploy kept it, and the bad value was rolled back."
+        "\nThe demo now removes what it created. Next: docs/tutorial/first-rotation.md",
+        soft_wrap=True,
+    )
+    return 0
 
 
 def _shell(scene: Scene, console: Console) -> int:

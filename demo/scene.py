@@ -10,7 +10,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -117,11 +117,12 @@ class Scene:
 
     # --- setup -----------------------------------------------------------------------------------
 
-    def start_database(self) -> None:
+    def start_database(self) -> Postgres:
         """Start a PostgreSQL server, which ``environ`` makes known to ``psql`` and the pages."""
         with self._step("a private PostgreSQL"):
             self._database = Postgres(self.folder / "postgres")
             self._database.start()
+        return self._database
 
     def set_up(self) -> None:
         """Start everything but the bridge and a database."""
@@ -171,7 +172,7 @@ class Scene:
             file.write_text(value)
         configuration.unlink()
 
-    def _grant(self, configuration: Path, only: str = "") -> None:
+    def _grant(self, configuration: Path, only: tuple[str, ...] = ("",)) -> None:
         loaded = load(str(configuration), {})
         for write in writes(loaded.desired, loaded.settings.vault):
             if write.path.startswith(only):
@@ -249,14 +250,15 @@ class Scene:
             **(self._database.environ() if self._database else {}),
         }
 
-    def write_config(self) -> None:
-        """Write the configuration that the demo's bridge runs with."""
+    def write_config(self, more_secrets: Mapping[str, object]) -> None:
+        """Write the configuration of the demo's bridge, with these entries beside the KV secret."""
         folder = self.folder
         document = {
             "vault": {
                 "address": self.vault.address,
                 "policy": "swarm-bridge",  # the policy of the existing login
                 "status": {"annotate": True},
+                **({"custody": {}} if more_secrets else {}),
                 "auth": {
                     "method": "approle",
                     "role_id_file": str(folder / "role_id"),
@@ -281,11 +283,12 @@ class Scene:
                         },
                         f"{self.stack}_worker": {"target": "db_password"},
                     },
-                }
+                },
+                **more_secrets,
             },
         }
         self.config.write_text(yaml.safe_dump(document, sort_keys=False))
-        self._grant(self.config, only="sys/policies")
+        self._grant(self.config, only=("sys/policies", "auth/token/roles"))
 
     # --- the bridge ------------------------------------------------------------------------------
 

@@ -1,46 +1,22 @@
-"""The demo's narrative: each step as it happens, and the version that each container reads."""
+"""The demo's parts with a KV secret: each step, and the version that each container reads."""
 
 from __future__ import annotations
 
 import contextlib
 import secrets
-import subprocess
-import threading
 import time
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
 import docker
-from rich.console import Console
-from rich.markup import escape
-from rich.table import Table
 
 from bridge.errors import Exit
+from demo.narrator import ROTATION_TIMEOUT, Narrator
 from demo.scene import MOUNT, PATH, ROOT, Scene
 from tests.support.processes import eventually
 
-ROTATION_TIMEOUT = 120.0
-"""Timeout of one rotation, in seconds."""
-
 _ALIAS_FILE = "compose/demo-alias.yml"
-
-
-@dataclass(slots=True, kw_only=True)
-class Row:
-    """The observations of one service during one rotation.
-
-    Attributes:
-        updates: Service updates that the bridge sent.
-        fewest: Fewest tasks that ran at any observation.
-        read: Tasks that read the newest value at the end.
-    """
-
-    rotation: int
-    service: str
-    updates: int = 0
-    fewest: int = 0
-    read: int = 0
-    seconds: float = 0.0
 
 
 @dataclass(kw_only=True)
@@ -48,68 +24,55 @@ class Story:
     """Rotates, follows the bridge's log and reads the file in each container.
 
     Values are compared with what was written and never shown.
+
+    Attributes:
+        shown_secret: The secret whose events in the bridge's log are printed.
     """
 
     scene: Scene
-    console: Console
+    narrator: Narrator
+    shown_secret: str
     _values: dict[str, int] = field(default_factory=dict)
-    _rows: list[Row] = field(default_factory=list)
-    _current: dict[str, Row] = field(default_factory=dict)
+    _updates: Counter[str] = field(default_factory=Counter)
+    _fewest_tasks: dict[str, int] = field(default_factory=dict)
     _last_summary: dict[str, str] = field(default_factory=dict)
     _good: set[str] = field(default_factory=set)
     _aliased: int | None = None
-    _deploy_failed: bool = False
-    _begin: float = 0.0
-    _rolled_back: bool = False
-    _lock: threading.Lock = field(default_factory=threading.Lock)
 
-    def __post_init__(self) -> None:
-        """Begin with the first version: the bridge adds a reference to services without one."""
-        self._headline("The first version: the bridge gives the file to services that have none")
+    def begin(self) -> None:
+        """Start the bridge, which adds the first version to the services."""
+        self.narrator.headline(
+            "The first version: the bridge gives the file to services that have none"
+        )
         self._write(1)
         self.scene.run_bridge(self._show_log_line)
         self._wait_until_good(1)
 
-    @property
-    def complete(self) -> bool:
-        """Whether each good value reached all tasks in one update, and the bad one was undone."""
-        return (
-            self._rolled_back
-            and not self._deploy_failed
-            and bool(self._rows)
-            and all(
-                (row.updates, row.read) == (1, self.scene.replicas[row.service])
-                and row.fewest >= self.scene.replicas[row.service]
-                for row in self._rows
+    def rotate(self, version: int) -> bool:
+        """Return whether a new version reaches all tasks in one update, with no task missing."""
+        replicas = self.scene.replicas
+        self.narrator.headline("A rotation: one write to Vault")
+        self._updates.clear()
+        self._fewest_tasks.clear()
+        self._write(version)
+        self._wait_until_good(version)
+        is_smooth = True
+        for service, count in replicas.items():
+            updates, fewest = self._updates[service], self._fewest_tasks[service]
+            self.narrator.step(
+                f"{service}: {updates} update; at least {fewest} of {count} tasks ran"
             )
-        )
+            if updates != 1 or fewest < count:
+                is_smooth = False
+        return is_smooth and self._all_tasks_read(version)
 
-    def rotate(self, number: int) -> None:
-        """Write a new version in Vault and watch until it is good everywhere."""
-        self._headline(f"Rotation {number}")
-        self._current = {
-            service: Row(rotation=number, service=service, fewest=count)
-            for service, count in self.scene.replicas.items()
-        }
-        self._write(number + 1)
-        self._wait_until_good(number + 1)
-        for service, row in self._current.items():
-            row.read = sum(version == number + 1 for version in self._read(service).values())
-            row.seconds = time.monotonic() - self._begin
-        self._rows += self._current.values()
-
-    def deploy(self, headline: str, version: int, *, restarts: bool) -> None:
-        """Deploy the stack with the alias, and check that each task reads a version after it.
-
-        Args:
-            restarts: Whether the tasks are expected to be replaced.
-        """
+    def deploy(self, headline: str, version: int) -> bool:
+        """Deploy the stack with the alias; return whether each task then reads the version."""
         scene = self.scene
         eventually(lambda: self._aliased == version, ROTATION_TIMEOUT)
-        self._headline(headline)
-        self._current = {}
+        self.narrator.headline(headline)
         before = self._task_ids()
-        self._print(
+        self.narrator.step(
             f"docker stack deploy -c compose/demo.yml -c {_ALIAS_FILE} {scene.stack}", "bold"
         )
         scene.deploy(ROOT / _ALIAS_FILE)
@@ -121,12 +84,11 @@ class Story:
             for service in scene.replicas
             for task_version in self._read(service).values()
         ]
-        self._print(
+        self.narrator.step(
             f"{restarted} tasks restarted; {read.count(version)} of {len(before)} read v{version}",
             "green",
         )
-        if read != [version] * len(before) or bool(restarted) != restarts:
-            self._deploy_failed = True
+        return read == [version] * len(before)
 
     def _task_ids(self) -> set[str]:
         engine = self.scene.engine
@@ -140,83 +102,27 @@ class Story:
         names = [spec["Secrets"][0]["SecretName"] for spec in specs]
         return names == [self.scene.secret] * self.scene.replicas[service]
 
-    def fail(self, version: int) -> None:
-        """Write a value on which the tasks crash, and read the outcome from Vault alone."""
-        self._headline("A bad value: the new task exits, and the service is rolled back")
-        self._current = {}
+    def fail(self, version: int) -> bool:
+        """Write a value on which the tasks crash; return whether it fails and is rolled back."""
+        self.narrator.headline("A bad value: the new task exits, and the service is rolled back")
         self._write(version, "wrong")
         path, scene = f"{MOUNT}/{PATH}", self.scene
-        code = self._run_visibly(
+        code = self.narrator.run(
             "vault-bridge", "wait", path, "--timeout", f"{ROTATION_TIMEOUT:g}s"
         )
-        self.console.print(f"exit code {code}")
         metadata = f"{MOUNT}/metadata/{PATH}"
         eventually(lambda: "was rolled back" in str(scene.vault.get(metadata)), ROTATION_TIMEOUT)
-        self._run_visibly(
-            "vault", "kv", "get", f"{MOUNT}/bridge-status/{scene.stack}/secrets/{scene.secret}"
-        )
-        self._rolled_back = code == Exit.ROLL_FAILED and all(
-            list(self._read(service).values()) == [version - 1] * count
-            for service, count in scene.replicas.items()
-        )
-
-    def _run_visibly(self, *command: str) -> int:
-        """Run a command as a user would, print it with its output, and return its exit code."""
-        more = {"COLUMNS": str(self.console.width), "BRIDGE_CONFIG": str(self.scene.config)}
-        result = subprocess.run(
-            command,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            env=self.scene.environ() | more,
-            check=False,
-        )
-        with self._lock:
-            self.console.print(f"\n[bold]$ {' '.join(command)}[/]")
-            self.console.print(result.stdout.rstrip(), markup=False, emoji=False, soft_wrap=True)
-        return result.returncode
-
-    def close(self) -> None:
-        """Print the closing table and the bridge's own status."""
-        table = Table(box=None, pad_edge=False)
-        for title in ("ROTATION", "SERVICE", "UPDATES", "FEWEST RUNNING", "READ THE NEW VALUE"):
-            table.add_column(title)
-        table.add_column("SECONDS", justify="right")
-        for row in self._rows:
-            count = self.scene.replicas[row.service]
-            table.add_row(
-                f"{row.rotation}",
-                row.service,
-                f"{row.updates}",
-                f"{row.fewest} of {count}",
-                f"{row.read} of {count} tasks",
-                f"{row.seconds:.0f}",
-            )
-        self.console.print("\n[bold]What was seen[/]")
-        self.console.print(table)
-        self._run_visibly("vault-bridge", "status")
-        if self.complete:
-            self.console.print(
-                "\nEvery task read every good value, and no service lost a task. The bad value"
-                " was rolled back.\nNo deploy undid a rotation.\nThe demo now removes what it"
-                " created. Next: docs/tutorial/first-rotation.md"
-            )
-        else:
-            self.console.print("[red]Not everything was as it should be.[/]")
+        self.narrator.show_status_in_vault(scene.secret)
+        return code == Exit.ROLL_FAILED and self._all_tasks_read(version - 1)
 
     # --- rotating --------------------------------------------------------------------------------
-
-    def _headline(self, text: str) -> None:
-        self.console.print(f"\n[bold]{text}[/]", soft_wrap=True)
-        self._begin = time.monotonic()
 
     def _write(self, version: int, value: str = "") -> None:
         value = value or secrets.token_urlsafe(16)
         self._values[value] = version
-        self._begin = time.monotonic()
         written = self.scene.vault.write(MOUNT, PATH, password=value)
         assert written == version
-        self._print(
+        self.narrator.step(
             f"vault kv put {MOUNT}/{PATH} password=…   -> version {version} in Vault", "bold"
         )
 
@@ -231,9 +137,6 @@ class Story:
                 self._observe(service)
         for service in self.scene.replicas:
             self._observe(service)
-        if version > 2:  # only the two newest versions are kept
-            old = f"{self.scene.secret}_v{version - 2}"
-            eventually(lambda: old not in self.scene.engine.secret_names(old))
 
     # --- the containers --------------------------------------------------------------------------
 
@@ -249,11 +152,15 @@ class Story:
                 versions[f"{task['Slot']}.{task['ID'][:6]}"] = self._values.get(text)
         return versions
 
+    def _all_tasks_read(self, version: int) -> bool:
+        return all(
+            list(self._read(service).values()) == [version] * count
+            for service, count in self.scene.replicas.items()
+        )
+
     def _observe(self, service: str) -> None:
         running = len(self.scene.engine.tasks(service))
-        row = self._current.get(service)
-        if row:
-            row.fewest = min(row.fewest, running)
+        self._fewest_tasks[service] = min(running, self._fewest_tasks.get(service, running))
         read = self._read(service)
         summary = ", ".join(
             f"task {name} reads v{version}" if version else f"task {name} has no file"
@@ -261,39 +168,34 @@ class Story:
         )
         if summary and self._last_summary.get(service) != summary:
             self._last_summary[service] = summary
-            self._print(f"{service}: {summary}", "green")
+            self.narrator.step(f"{service}: {summary}", "green")
 
     # --- the bridge's log ------------------------------------------------------------------------
 
     def _show_log_line(self, line: dict[str, Any]) -> None:
+        if line.get("secret", self.shown_secret) != self.shown_secret:
+            return
         match line:
-            case {"event": "mirrored", "docker_secret": name}:
-                self._print(f"bridge: made the Docker secret {name}")
+            case {"event": "mirrored" | "minted", "secret": name, "version": version}:
+                self.narrator.step(f"bridge: made the Docker secret {name}_v{version}")
             case {"event": "rolling", "service": service, "version": to}:
                 before = line.get("former")
                 change = f"{line['secret']} v{before} -> v{to}" if before else f"adds v{to}"
-                self._print(f"bridge: rolls {service}: {change}")
-                if service in self._current:
-                    self._current[service].updates += 1
+                self.narrator.step(f"bridge: rolls {service}: {change}")
+                self._updates[service] += 1
             case {"event": "converged", "message": message}:
-                self._print(f"bridge: {message}")
+                self.narrator.step(f"bridge: {message}")
             case {"event": "good", "docker_secret": name}:
-                self._print(f"bridge: {name} is good: every service has it")
+                self.narrator.step(f"bridge: {name} is good: every service has it")
                 self._good.add(name)
             case {"event": "alias_switched", "secret": name, "version": version}:
-                self._print(f"bridge: the alias {name} holds v{version}")
+                self.narrator.step(f"bridge: the alias {name} holds v{version}")
                 self._aliased = version
-            case {"event": "pruned", "docker_secret": name}:
-                self._print(f"bridge: removed {name}, which nothing needs any more")
+            case {"event": "lease_revoked", "version": version}:
+                self.narrator.step(f"bridge: revoked the lease of v{version}")
             case {"event": event} if "level" not in line:  # a traceback
-                self._print(f"bridge: {event}", "yellow")
+                self.narrator.step(f"bridge: {event}", "yellow")
             case {"level": "warning" | "error", "event": event}:
-                self._print(f"bridge: {event}: {line.get('message', '')}", "yellow")
+                self.narrator.step(f"bridge: {event}: {line.get('message', '')}", "yellow")
             case _:
                 pass  # the containers show the state of the secrets
-
-    def _print(self, text: str, style: str = "") -> None:
-        with self._lock:
-            seconds = time.monotonic() - self._begin
-            markup = f"[{style}]{escape(text)}[/]" if style else escape(text)
-            self.console.print(f"  [dim]+{seconds:4.1f} s[/]  {markup}", soft_wrap=True)

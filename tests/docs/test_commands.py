@@ -95,10 +95,13 @@ def test_the_demo(tmp_path: Path) -> None:
         ["make", "demo"], cwd=ROOT, capture_output=True, text=True, check=False, timeout=800
     )
     assert result.returncode == 0, result.stdout + result.stderr
-    assert result.stdout.count("2 of 2 tasks") == 3
-    assert "3 tasks restarted; 3 of 3 read v4" in result.stdout
-    assert "0 tasks restarted; 3 of 3 read v4" in result.stdout
-    assert "v5 failed on shop_" in result.stdout.partition("$ vault kv get")[2]
+    assert "shop_api: 1 update; at least 2 of 2 tasks ran" in result.stdout
+    assert "3 tasks restarted; 3 of 3 read v2" in result.stdout
+    assert "v3 failed on shop_" in result.stdout.partition("$ vault kv get")[2]
+    for line in ("PostgreSQL accepts both users", "PostgreSQL has dropped", ", 0 were refused"):
+        assert line in result.stdout
+        assert line in (ROOT / "README.md").read_text()
+    assert "<nil>" not in result.stdout
 
 
 @pytest.mark.acceptance

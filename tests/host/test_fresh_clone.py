@@ -54,7 +54,7 @@ def test_demo_and_test_pass_and_leave_the_host_as_it_was(docker_host: StandInHos
     environ = {**SHELL_OF_AN_OPERATOR, **_OFFLINE, "CI": "true"}
 
     print(host.run("cd /srv/clone; make demo", **environ))
-    assert host.packages() == packages
+    assert host.packages() - packages <= postgres
     assert_returns_to(host, before)
 
     print(host.run("cd /srv/clone; make test", DOCKER_HOST="unix:///run/docker.sock", **environ))

@@ -49,6 +49,7 @@ servers() {
 delivery() {
 	servers
 	need git git
+	need jq jq
 	need faketime faketime
 	need ssh openssh-client
 	need /usr/sbin/sshd openssh-server
@@ -76,8 +77,7 @@ backends() {
 list_missing() {
 	case $list in
 	python) ;;
-	demo) [ -n "${DOCKER_HOST:-}" ] || engine ;;
-	playground) [ -n "${DOCKER_HOST:-}" ] || { engine; postgres; } ;;
+	demo | playground) [ -n "${DOCKER_HOST:-}" ] || { engine; postgres; } ;;
 	unit) need docker docker-cli; need setpriv util-linux ;;
 	house) need git git ;;
 	test) servers; need git git ;;

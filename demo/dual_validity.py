@@ -1,0 +1,89 @@
+"""The demo's last part: a dynamic PostgreSQL credential is rotated while tasks log in."""
+
+from __future__ import annotations
+
+from bridge.errors import Exit
+from demo.narrator import ROTATION_TIMEOUT, Narrator
+from demo.scene import MOUNT, Scene
+from tests.support.database import Database
+from tests.support.lab import Lab
+from tests.support.logins import HEALTH, LoginLoad
+from tests.support.processes import eventually
+
+SECRET = "shop_dsn"
+_SERVICE = "shop_orders"
+_ROLE = "app"
+_ROTATE_ON = "rotate/shop"
+_REPLICAS = 2
+
+
+class DualValidity:
+    """Rotates from Vault, and judges by PostgreSQL's users and the tasks' logins alone."""
+
+    def __init__(self, scene: Scene, narrator: Narrator) -> None:
+        self._scene = scene
+        self._narrator = narrator
+        postgres = scene.start_database()
+        self._database = Database(scene.vault, postgres, "shop")
+        self._database.role(_ROLE, default_ttl="240h", max_ttl="720h")
+        lab = Lab(scene.folder, scene.engine, scene.vault)
+        self._load = LoginLoad(
+            lab, postgres, self._database, _SERVICE, secret="", pause=0.1, create=False
+        )
+
+    def entry(self) -> dict[str, object]:
+        """Return the credential's entry in the bridge's configuration."""
+        return {
+            "database": {"mount": self._database.mount, "role": _ROLE},
+            "format": "json",
+            "alias": True,
+            "lease": {"rotate_on": {"mount": MOUNT, "path": _ROTATE_ON}, "grace": "2s"},
+        }
+
+    def start_service(self) -> None:
+        """Create the service whose tasks log in, once the bridge has issued a credential."""
+        engine = self._scene.engine
+        eventually(lambda: SECRET in engine.secret_names(SECRET), ROTATION_TIMEOUT)
+        engine.create_service(
+            _SERVICE,
+            replicas=_REPLICAS,
+            command=self._load.command,
+            secrets=[(SECRET, "db")],
+            update={"Order": "start-first"},
+            Env=["TASK={{.Task.ID}}"],
+            Mounts=self._load.mounts,
+            Healthcheck=HEALTH,
+        )
+
+    def rotate(self) -> bool:
+        """Return whether both users worked together, the former is gone, and no login failed."""
+        narrator, load, database = self._narrator, self._load, self._database
+        load.wait_for(1)
+        narrator.headline("A PostgreSQL credential is rotated from Vault while tasks log in")
+        (former,) = database.users()
+        earlier = load.totals()
+        narrator.step(f"{_SERVICE}: {_REPLICAS} tasks log in as {former}", "green")
+
+        self._scene.vault.write(MOUNT, _ROTATE_ON, reason="audit")
+        narrator.step(f"vault kv put {MOUNT}/{_ROTATE_ON} reason=audit", "bold")
+        eventually(lambda: load.users_seen() - {former}, ROTATION_TIMEOUT)
+        (new,) = load.users_seen() - {former}
+        eventually(lambda: max(self._login_times(former)) > min(self._login_times(new)))
+        narrator.step(f"PostgreSQL accepts both users: {former} and {new}", "green")
+
+        eventually(lambda: database.users() == {new}, ROTATION_TIMEOUT)
+        narrator.step(f"PostgreSQL has dropped {former}", "green")
+        load.wait_for(load.totals().ok + 10)
+        totals = load.totals()
+        narrator.step(
+            f"{totals.ok - earlier.ok} logins succeeded, {totals.refused} were refused", "green"
+        )
+        for login in load.others():
+            narrator.step(f"a login failed: {login.text}", "red")
+
+        code = narrator.run("vault-bridge", "wait", f"{MOUNT}/{_ROTATE_ON}", "--until", "unused")
+        return code == Exit.DONE and totals.refused == totals.other == 0
+
+    def _login_times(self, user: str) -> list[float]:
+        logins = self._load.logins()
+        return [login.time for login in logins if login.user == user and login.kind == "ok"]
