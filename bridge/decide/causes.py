@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.unrepaired import keeps_cure_away
-from bridge.decide.services.unstarted import steps_for_error
+from bridge.decide.services.unstarted import steps_for_block
 from bridge.decide.versions.approvals import approval_for
 from bridge.decide.versions.cautions import retry_moves_a_service
 from bridge.decide.versions.commands import former_of, is_rolled_back
@@ -71,7 +71,8 @@ def _own_steps(
         steps = reported.steps
         service = context.swarm.service_by_name.get(reported.name)
         if service and reported.reason.family == Family.BLOCKED:
-            steps = steps_for_error(service, reported.message)
+            versions = context.swarm.mirrors_of(context.instance, condition.name)
+            steps = steps_for_block(service, versions, reported.message)
         if steps:
             cases.append(OwnSteps(reported.reason, reported.name, steps))
     return tuple(dict.fromkeys(cases))

@@ -18,6 +18,7 @@ from bridge.decide.unchecked import to_be_checked, with_unchecked
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
 from bridge.evidence.records import Author
+from bridge.leader.lease import holder_of
 from bridge.leader.standby import StandBy
 from bridge.loop.outage import Knowledge, OutageWatch
 from bridge.loop.planning import Cycle, Planning
@@ -228,7 +229,19 @@ class Reconciler:
     def _plan_from_full_read(self) -> Cycle:
         world, resolved = self._watch.look(vault=True)
         self._planning.forget()
+        if self._leader_keeps_values():
+            # Otherwise a command would forecast a new credential for each value that it lacks.
+            values = frozenset(version.docker_name for version in world.swarm.mirrors)
+            self._memory = replace(self._memory, values=values)
         return self._planning.decide(resolved, world, self._memory)
+
+    def _leader_keeps_values(self) -> bool:
+        """Return whether another bridge leads, and has the values for aliases in its memory."""
+        are_needed = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
+        if not are_needed or self._wiring.lead.leads:
+            return False
+        holder = holder_of(self._wiring.swarm, self._desired.instance)
+        return holder is not None and holder.leads(self._clock())
 
     def foresee(self, world: World, plan: Plan) -> Forecast:
         """Return all changes that follow from a plan, including those after the next cycle."""

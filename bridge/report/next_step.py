@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.advice import next_steps, steps_for_unchecked
-from bridge.model.advice.words import in_words
+from bridge.model.advice.words import for_operators, in_words, linked
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.text.times import timestamp
@@ -21,10 +21,18 @@ def next_step(
         service: The word for the affected service; by default its name, if there is only one.
         cause: By default the innermost one.
     """
+    sentences = step_sentences(condition, name=name, service=service, cause=cause)
+    return with_deadline(". ".join(sentences), condition)
+
+
+def step_sentences(
+    condition: Condition, *, name: str = "", service: str | None = None, cause: Reason | None = None
+) -> list[str]:
+    """Return one sentence for each step of ``next_step``, without the deadline."""
     if service is None:
         service = only_affected(condition, cause or condition.innermost)
     steps = next_steps(condition, cause, service=service)
-    return with_deadline(in_words(steps, name or condition.name, service), condition)
+    return linked(steps, lambda step: for_operators(step, name or condition.name, service))
 
 
 def without_lease_ids(condition: Condition) -> Condition:

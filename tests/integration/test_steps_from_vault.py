@@ -90,7 +90,7 @@ def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
         output = wait(lab, ASKS, "--version 2", code=3)
         assert leased.can_login(leaked)
         assert "Do not revoke" not in output
-        (step,) = re.findall("^To do: (.*)", output, re.MULTILINE)
+        (step,) = re.findall(r"^To do: (.*(?:\n  .*)*)", output, re.MULTILINE)
         assert user in step
 
         postgres.execute("ALTER TABLE loot OWNER TO CURRENT_USER", database=database.name)

@@ -88,15 +88,21 @@ def conclusion(goal: Goal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[
         yield warning
     if exit_code(verdicts) == Exit.DONE:
         yield _success_line(subject, goal, verdicts, waited)
-        steps = [verdict.to_do for verdict in verdicts.values() if verdict.to_do]
+        yield from _step_lines(verdicts)
     else:
         yield _failure_line(subject, verdicts)
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
         yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
-        steps = [verdict.to_do for verdict in unfinished.values() if verdict.to_do]
-        steps = steps or ["wait again; if nothing changes, tell the swarm's operators"]
-    yield from (f"To do: {encode.line(step)}" for step in dict.fromkeys(steps))
+        lines = list(_step_lines(unfinished))
+        yield from lines or ["To do: wait again; if nothing changes, tell the swarm's operators"]
+
+
+def _step_lines(verdicts: Verdicts) -> Iterator[str]:
+    advice = (verdict.steps or (verdict.to_do,) for verdict in verdicts.values() if verdict.to_do)
+    for first, *others in dict.fromkeys(advice):
+        yield f"To do: {encode.line(first)}"
+        yield from (f"  {encode.line(step)}" for step in others)
 
 
 def _success_line(subject: str, goal: Goal, verdicts: Verdicts, waited: float) -> str:

@@ -193,8 +193,10 @@ def _keep(
         moments = (due.at, due.forced_at)
         decision += Decision(wake=tuple(at for at in moments if at and at > now))
         if issue_reason:
-            return Need("a new generation is made", why=issue_reason, decision=decision)
-        if due.at is not None and not due.open:
+            return Need("a new credential is issued", why=issue_reason, decision=decision)
+        # Without renewals, the next rotation is the next step even while this one is unfinished.
+        is_fixed = generation.lease is not None and not generation.lease.renewable
+        if due.at is not None and (not due.open or (is_fixed and due.at > now)):
             rotation = _next_rotation(generation, due, due.at, context)
             return replace(rotation, why=due.why, by_expiry=due.by_expiry, decision=decision)
     if ending == Ending.ROTATION:
@@ -210,12 +212,12 @@ def _next_rotation(generation: Generation, due: Due, due_at: float, context: Con
     A pause delays it. So does a closed window, unless the one in use expires earlier.
     """
     if due_at <= context.now and pause_of(context.swarm.pauses, generation.mirror.secret):
-        return Need("a new generation is made after the pause")
+        return Need("a new credential is issued after the pause")
     at = max(due_at, context.now)
     at = due.after_window(context.rollout.windows, at) or at
     if due.forced_at is not None:
         at = min(at, max(due.forced_at, context.now))
-    return Need("a new generation is made", at)
+    return Need("a new credential is issued", at)
 
 
 def _keep_custody(generation: Generation, now: float) -> Decision:
@@ -228,7 +230,7 @@ def _keep_custody(generation: Generation, now: float) -> Decision:
         hold = Hold(secret=version.secret, reason=Reason.FOREIGN_LEASE, message=message)
         return Decision(holds=(hold,))
     if custody and custody.period:
-        retry_pause, why = _longest_retry_pause(custody, now), "its time has come"
+        retry_pause, why = _longest_retry_pause(custody, now), "the token is due for renewal"
         renew = tending(version, Tend.RENEW_CUSTODY, Reason.LEASE_KEPT, why, patience=retry_pause)
         return _renewal_if_due(renew, _renew_at(version, custody), now)
     return NOTHING

@@ -334,7 +334,7 @@ def forced_from(generation: Generation, timeout: float) -> float | None:
 
 def renew_lease(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease."""
-    why = "its time has come"
+    why = "the lease is due for renewal"
     return tending(version, Tend.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience)
 
 

@@ -141,6 +141,9 @@ def steps_to_run(job: Service, swarm: SwarmView) -> Steps:
         text = f"deploy the stack of {job.name} again, or create it again: its `MaxConcurrent` is 0"
         return (Step(text),)
     count = count_before_scaling(job, swarm) or 1
+    if job.starts_from_zero:
+        when = "it cannot wait for its next regular start"
+        return (Step(f"run {job.name}", _scale(job, count), when=when, optional=True),)
     return (Step(f"run {job.name}", _scale(job, count), when="it is due"),)
 
 

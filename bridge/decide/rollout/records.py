@@ -249,6 +249,7 @@ def block(rollout: ServiceRollout, version: SecretVersion, cause: Hindrance, *, 
         tries=tries,
         seen=surroundings(rollout),
         back=back,
+        short_run=cause.short_run,
     )
     why = f"the roll of {service.name} to it is blocked: {cause.why}"
     put = {BLOCKED + service.id: mark.write()}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from bridge.decide.rollout import records
@@ -17,7 +17,13 @@ from bridge.decide.services.trials import (
     has_baked_between_deploys,
     irregular_exits,
 )
-from bridge.decide.services.unstarted import WITHIN_MONITOR, Hindrance, block_reason, swarmed_back
+from bridge.decide.services.unstarted import (
+    AFTER_SHORT_RUN,
+    WITHIN_MONITOR,
+    Hindrance,
+    block_reason,
+    swarmed_back,
+)
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
@@ -52,6 +58,7 @@ class Failure:
         reverted: Whether Swarm has already rolled the update back, or a deploy has undone it.
         start_error: The engine's error, if Swarm rolled back for a task that never started, or
             ``WITHIN_MONITOR``.
+        short_run: See ``Blocked``.
     """
 
     rollout: ServiceRollout
@@ -59,6 +66,7 @@ class Failure:
     why: str
     reverted: bool = False
     start_error: str = ""
+    short_run: bool = field(default=False, kw_only=True)
 
 
 def _node_lost(failure: Failure, _: SecretVersion) -> bool:
@@ -214,8 +222,10 @@ def judge(failure: Failure) -> None:
             case Blameless.NEVER_STARTED:
                 reason = block_reason(failure.start_error)
                 why = f"Swarm rolled the service back ({failure.start_error})"
-                records.block(rollout, version, Hindrance(reason, why), back=True)
-                rollout.hold(binding.held(reason, why))
+                cause = Hindrance(reason, why, short_run=failure.short_run)
+                records.block(rollout, version, cause, back=True)
+                steps = AFTER_SHORT_RUN if failure.short_run else ()
+                rollout.hold(binding.held(reason, why, steps=steps))
             case Blameless.TEMPLATE_CHANGED:
                 why = f"somebody else changed {service.name} during its roll ({failure.why})"
                 rollout.hold(binding.held(Reason.CHANGED_MEANWHILE, why))
@@ -340,11 +350,14 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     start_error = swarmed_back(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
     is_worker = has_had_runs or service.declared == ServiceKind.WORKER
-    if is_worker and run_has_ended(service, rollout.observed):
+    short_run = is_worker and run_has_ended(service, rollout.observed)
+    if short_run:
         start_error = WITHIN_MONITOR  # no task has failed, and Swarm would roll any version back
     if not start_error:
         changes += _excused_until(rollout, changes)
-    judge(Failure(rollout, changes, why, reverted=True, start_error=start_error))
+    judge(
+        Failure(rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run)
+    )
 
 
 def _excused_until(rollout: ServiceRollout, reverted: Sequence[SecretChange]) -> list[SecretChange]:

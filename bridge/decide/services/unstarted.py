@@ -24,6 +24,7 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import RETRY_AT_ONCE, USUAL_STEPS
 from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
 
 LONGEST_START = 5.0
@@ -41,6 +42,12 @@ _NO_IMAGE = re.compile(
 
 WITHIN_MONITOR = "a task exited with 0, as a worker does, but within `monitor`"
 """Stands for the error of a worker that Swarm rolls back on any version."""
+
+AFTER_SHORT_RUN = (
+    Step("make `update_config.monitor` shorter than a run"),
+    Step("let Swarm pause instead", Setting("failure_action", "pause")),
+    RETRY_AT_ONCE,
+)
 
 _STOP_FIRST = Step("stop the old task first", Setting("update_config", "{order: stop-first}"))
 _NO_NODE = {
@@ -70,11 +77,13 @@ class Hindrance:
 
     Attributes:
         up: The number of the service's tasks that still run, on any version.
+        short_run: See ``Blocked``.
     """
 
     reason: Reason
     why: str
     up: int = 0
+    short_run: bool = False
 
     @property
     def no_room(self) -> bool:
@@ -144,14 +153,17 @@ def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     )
 
 
+def steps_for_block(service: Service, versions: Iterable[SecretVersion], message: str) -> Steps:
+    """Return the steps for a service's blocked rollout; none if the usual ones fit."""
+    blocks = filter(None, (version.blocks.get(service.id) for version in versions))
+    latest = max(blocks, key=lambda block: block.at, default=None)
+    if latest and latest.short_run:
+        return AFTER_SHORT_RUN
+    return steps_for_error(service, message)
+
+
 def steps_for_error(service: Service, error: str) -> Steps:
     """Return the steps for a text that quotes a task's error; none if the usual ones fit."""
-    if WITHIN_MONITOR in error:
-        return (
-            Step("make `update_config.monitor` shorter than a run"),
-            Step("let Swarm pause instead", Setting("failure_action", "pause")),
-            RETRY_AT_ONCE,
-        )
     for phrase, steps in _NO_NODE.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)

@@ -34,7 +34,7 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
-from bridge.model.text.times import instant, timestamp
+from bridge.model.text.times import instant
 from bridge.model.vault.view import VaultView, version_of
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
@@ -252,10 +252,9 @@ def _current_in_vault(
 
 
 def _unreadable_hold(secret: DesiredSecret, document: Unreadable, vault: VaultView) -> Hold:
-    message = document.message
-    if document.away and vault.again:
-        message += f"; next look at {timestamp(vault.again)}"
-    return _hold(secret, document.reason, message, waits=document.reason == Reason.LOOKING_AGAIN)
+    waits = document.reason == Reason.LOOKING_AGAIN
+    hold = _hold(secret, document.reason, document.message, waits=waits)
+    return replace(hold, next_read=vault.again) if document.away and vault.again else hold
 
 
 def _missed_before_outage(

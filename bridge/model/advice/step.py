@@ -99,6 +99,7 @@ class Step:
         kinds: The source types that it applies to; empty for all that its action applies to.
         by: The people who can take it, unless its action can be taken in Vault.
         page: The page that explains it, below ``docs/``.
+        optional: Whether nothing is amiss if nobody takes it.
     """
 
     text: str
@@ -108,6 +109,7 @@ class Step:
     kinds: tuple[str, ...] = field(default=(), kw_only=True)
     by: Owner = field(default=Owner.BRIDGE, kw_only=True)
     page: str | None = field(default=None, kw_only=True)
+    optional: bool = field(default=False, kw_only=True)
 
     def applies_to(self, kind: str) -> bool:
         """Return whether the step makes sense for a source type; any other type counts as KV."""

@@ -18,13 +18,17 @@ def in_words(steps: Iterable[Step], name: str = "NAME", service: str = "") -> st
 
 
 def joined(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
+    """Return the sentences of ``linked`` as one paragraph, without the last full stop."""
+    return ". ".join(linked(steps, sentence_of))
+
+
+def linked(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
     """Return the sentence of each step, linked to the one before by "Then" or "Or"."""
-    text = ""
+    sentences: list[str] = []
     for step in steps:
-        if text:
-            text += ". Then " if step.then else ". Or "
-        text += sentence_of(step)
-    return text
+        link = "Then " if step.then else "Or "
+        sentences.append((link if sentences else "") + sentence_of(step))
+    return sentences
 
 
 def for_operators(step: Step, name: str, service: str) -> str:

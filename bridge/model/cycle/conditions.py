@@ -25,6 +25,7 @@ class Hold:
         cause: The reason that this hold only follows from, such as a pause behind an expiry.
         version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
         steps: The next steps, where the usual ones for the reason do not fit.
+        next_read: When the bridge asks Vault again, if the hold is for an outage of Vault.
     """
 
     secret: str
@@ -36,6 +37,7 @@ class Hold:
     cause: Reason | None = None
     version_id: str = ""
     steps: Steps = ()
+    next_read: float | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -214,6 +214,7 @@ class Blocked:
             immediate retry.
         back: Whether the service is rolled back. False if somebody else has changed it since.
         again: Whether a retry is in progress.
+        short_run: Whether Swarm rolled back because a worker finished its run within ``monitor``.
     """
 
     reason: Reason
@@ -223,12 +224,13 @@ class Blocked:
     seen: str = ""
     back: bool = False
     again: bool = False
+    short_run: bool = False
 
     def write(self) -> str:
         """Return the label's value."""
         raw = {"reason": self.reason, "why": self.why, "at": self.at, "tries": self.tries}
         raw |= {"seen": self.seen} if self.seen else {}
-        flags = {"back": self.back, "again": self.again}
+        flags = {"back": self.back, "again": self.again, "short_run": self.short_run}
         return json.dumps({**raw, **{key: True for key, value in flags.items() if value}})
 
     @classmethod
@@ -244,6 +246,7 @@ class Blocked:
                 seen=str(raw.get("seen", "")),
                 back=bool(raw.get("back")),
                 again=bool(raw.get("again")),
+                short_run=bool(raw.get("short_run")),
             )
         except NOT_UNDERSTOOD:
             return None

@@ -9,6 +9,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.history import Attempt, VersionHistory
@@ -19,15 +20,31 @@ from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
 from bridge.report.status.table import (
     age,
+    detail_lines,
     lease_words,
     state_of,
     tasks_of,
     unchecked_lines,
-    words_of,
 )
 from bridge.report.terminal.rows import OF_STATE, print_table, print_words
 
+_NAMED_IN = {
+    AskedBy.FILE: "the configuration",
+    AskedBy.LABEL: "its label",
+    AskedBy.REFERENCE: "its spec",
+}
+"""The place that says that a service gets a secret."""
+
 _IN_PART = "set aside in part"  # as JSON has it
+
+_PLAIN_STANDINGS = {
+    _IN_PART: "failed on a service",
+    "set aside": "withdrawn",
+    "ended": "revoked or expired",
+    "dead": "no longer valid",
+    "on trial": "not confirmed yet",
+}
+"""The table's words for those standings of JSON that would need the glossary."""
 
 
 def _heading(condition: Condition, source: str) -> Text:
@@ -60,13 +77,13 @@ def print_one(
     """
     versions = swarm.mirrors_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
-    for line in (*words_of(condition, holds=holds), *unchecked_lines([condition])):
+    for line in (*detail_lines(condition, holds), *unchecked_lines([condition])):
         print_words(line, console)
     print_words("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"
     print_table(_version_table(versions, swarm, now), console, spare=spare)
     print_words("", console)
-    print_table(_service_table(condition, now), console, spare=("ASKED BY", "CHANGED", "REASON"))
+    print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
         "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
         "Rolls": _roll_lines(versions, swarm),
@@ -131,8 +148,8 @@ def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
 
 
 def _standing_in_words(version: SecretVersion) -> str:
-    is_partial = standing(version) == _IN_PART
-    return "set aside for some" if is_partial else standing(version)
+    word = standing(version)
+    return _PLAIN_STANDINGS.get(word, word)
 
 
 def standing(version: SecretVersion) -> str:
@@ -156,7 +173,7 @@ def standing(version: SecretVersion) -> str:
 
 
 def _service_table(condition: Condition, now: float) -> Table:
-    table = _empty_table("SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "ASKED BY")
+    table = _empty_table("SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "NAMED IN")
     for service in condition.services:
         version = "-" if service.version is None else f"v{service.version}"
         changed = f"{age(service.changed, now)} ago" if service.changed is not None else "-"
@@ -167,7 +184,7 @@ def _service_table(condition: Condition, now: float) -> Table:
             changed,
             state_of(service),
             service.reason,
-            service.asked_by,
+            _NAMED_IN[service.asked_by],
         )
     return table
 

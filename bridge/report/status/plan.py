@@ -58,7 +58,7 @@ def summary(forecast: Forecast) -> str:
         "roll": "to roll",
         "end": "to revoke",
         "remove": "to remove",
-        "under_way": "under way",
+        "under_way": "still in progress",
         "held": "held",
         "failed": "failed",
     }
@@ -82,7 +82,7 @@ def in_turn(forecast: Forecast, max_in_flight: int) -> str:
     if forecast.counts["roll"] <= max_in_flight:
         return ""
     at_once = counted(max_in_flight, "service")
-    return f"At most {at_once} at a time: the next one waits until one has converged, not baked."
+    return f"At most {at_once} at a time: the next one starts when Swarm has completed an update."
 
 
 def in_waves(forecast: Forecast) -> str:
@@ -125,7 +125,7 @@ def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
 def _no_changes_line(forecast: Forecast) -> str:
     """Return the last line of a plan without changes."""
     if summary(forecast):
-        return f"No changes: {summary(forecast)}."
+        return f"Nothing to start now: {summary(forecast)}."
     if forecast.notices or any(c.state != State.SYNCED for c in forecast.conditions):
         return "No changes."
     secrets = len(forecast.conditions)
@@ -166,7 +166,7 @@ def print_plan(
         print_words(_no_changes_line(forecast), console)
         return
     print_words("", console)
-    head = "Plan" if forecast.changes else "No changes"
+    head = "Plan" if forecast.changes else "Nothing to start now"
     print_words(f"{head}: {summary(forecast)}.", console, style="bold")
     for line in _remarks(forecast, max_in_flight):
         print_words(line, console)
@@ -205,7 +205,7 @@ def _requester_suffix(moves: Sequence[Move], *, verbose: bool) -> str:
 _REQUESTERS = {
     AskedBy.FILE: "by the configuration",
     AskedBy.LABEL: "by label",
-    AskedBy.REFERENCE: "by reference",
+    AskedBy.REFERENCE: "named in its spec",
 }
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Any
@@ -11,9 +11,10 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from bridge import encode
 from bridge.decide.causes import with_failed_correction
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
-from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.reasons import VAULT_AWAY, Owner, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
@@ -22,6 +23,8 @@ from bridge.report.next_step import (
     affected_services,
     next_step,
     step_for_unchecked,
+    step_sentences,
+    with_deadline,
     without_lease_ids,
 )
 from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
@@ -112,7 +115,7 @@ def print_status(
 ) -> None:
     """Print a table with a row for each secret and service, and messages below it.
 
-    Secrets that need attention come first, and their remedies follow the table. If there are many
+    Secrets that need attention come first, and a first step follows the table. If there are many
     secrets, a terminal omits the up-to-date ones and shows their number.
 
     Args:
@@ -132,9 +135,11 @@ def print_status(
         print_table(_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
     lines = list(_omitted_lines(len(conditions) - len(shown), len(shown)))
-    lines += words_of(*conditions, holds=holds)
+    lines += _overview_lines(conditions, holds)
     lines += _outage_lines(conditions, holds, now)
-    lines += [line for condition in shown for line in lease_words(condition, now)]
+    for condition in shown:
+        if condition.state != State.ROLLING:  # a rotation has its one line already
+            lines += lease_words(condition, now)
     lines += unchecked_lines(conditions)
     lines += _overdue_and_unused_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
@@ -178,11 +183,13 @@ def _omitted_lines(count: int, shown: int) -> Iterator[str]:
 def _outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
-    """Yield a line naming the lease that expires first, if Vault is unavailable."""
+    """Yield the lease that expires first, and the next read, if Vault is unavailable."""
     sentence = first_end(conditions, now)
     reasons = {*(condition.reason for condition in conditions), *(hold.reason for hold in holds)}
     if sentence and reasons & VAULT_AWAY:
         yield sentence
+    if next_reads := [hold.next_read for hold in holds if hold.next_read]:
+        yield f"The bridge asks Vault again at {timestamp(min(next_reads))}."
 
 
 _EXPIRY_TITLES = {Ending.LEASE: "LEASE TTL", Ending.ROTATION: "ROTATES", Ending.EXPIRY: "EXPIRES"}
@@ -192,6 +199,12 @@ _EXPIRY_PHRASES = {
     Ending.LEASE: "lease expires in {} unless renewed",
     Ending.ROTATION: "Vault rotates it in {}",
     Ending.EXPIRY: "certificate expires in {}",
+}
+
+_BEFORE_EXPIRY = {
+    Ending.LEASE: "ahead of its maximum TTL",
+    Ending.ROTATION: "before Vault rotates this one",
+    Ending.EXPIRY: "before this one expires",
 }
 
 
@@ -283,7 +296,7 @@ def cause_of_step(lease: LeaseCondition) -> str:
         by_expiry = bool(lease.because and lease.hard_end and lease.next_at)
     if not by_expiry:
         return lease.because
-    return "ahead of its maximum TTL" if lease.ending == Ending.LEASE else "ahead of that"
+    return _BEFORE_EXPIRY[lease.ending]
 
 
 def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
@@ -365,31 +378,85 @@ def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str
     A cause that several secrets share, such as an outage, is one message. If a service waits for
     the same reason as its secret, only the secret's message is yielded.
     """
+    return _message_lines(_all_messages(conditions, holds), _in_one_line)
+
+
+def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
+    """Like ``words_of``, with a line for each step."""
+    return _message_lines(_all_messages([condition], holds), _one_to_a_line)
+
+
+_ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
+"""Reasons that have steps, but belong to a healthy rotation while their state is ``Rolling``."""
+
+
+def _overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
+    """Like ``words_of``, with only the first step, and one message on a secret's progress."""
+    messages = []
+    with_progress = set()
+    for message in _all_messages(conditions, holds):
+        is_ordinary = message.reason.owner == Owner.NOBODY or message.reason in _ORDINARY_WAITS
+        if message.state == State.ROLLING and is_ordinary:
+            if message.secret.name in with_progress:
+                continue
+            with_progress.add(message.secret.name)
+        messages.append(message)
+    return _message_lines(messages, _only_the_first)
+
+
+_StepLayout = Callable[[list[str], str], list[str]]
+"""Turns the sentences of a secret's steps into lines, given the word for the secret."""
+
+
+def _in_one_line(sentences: list[str], _name: str) -> list[str]:
+    return [". ".join(sentences)]
+
+
+def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
+    return sentences
+
+
+def _only_the_first(sentences: list[str], name: str) -> list[str]:
+    first, *others = sentences
+    if not others:
+        return [first]
+    return [f"{first}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
+
+
+def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
     holds = tuple(holds)
     conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
-    messages = [*chain(*map(_messages, conditions)), *_hold_messages(conditions, holds)]
+    return [*chain(*map(_messages, conditions)), *_hold_messages(conditions, holds)]
+
+
+def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
     by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
     leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
     by_cause = grouped((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m])
+        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m], layout)
 
 
 def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
     return message.reason != message.secret.innermost, message.reason != message.secret.reason
 
 
-def _step_lines(conditions: Sequence[Condition]) -> Iterator[str]:
+def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
     """Yield the next steps of the secrets that share a message, each step once."""
     name = "NAME" if conditions[1:] else ""
     services = {service for condition in conditions for service in affected_services(condition)}
     service = services.pop() if len(services) == 1 else ""
-    steps = ((next_step(c, name=name, service=service), c.name) for c in conditions)
-    for step, names in grouped(steps).items():
-        if step:
-            yield f"  To do{f' for {few(names)}' if len(names) < len(conditions) else ''}: {step}"
+    names_by_lines: dict[tuple[str, ...], list[str]] = {}
+    for condition in conditions:
+        if sentences := step_sentences(condition, name=name, service=service):
+            *lines, last = layout(sentences, name or condition.name)
+            lines.append(with_deadline(last, condition))
+            names_by_lines.setdefault(tuple(lines), []).append(condition.name)
+    for (first, *others), names in names_by_lines.items():
+        yield f"  To do{f' for {few(names)}' if len(names) < len(conditions) else ''}: {first}"
+        yield from (f"    {line}" for line in others)
 
 
 def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:

@@ -19,7 +19,7 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
-from bridge.model.advice.words import for_operators, joined, sentence
+from bridge.model.advice.words import for_operators, linked, sentence
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
@@ -58,10 +58,15 @@ class Requests:
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """A secret's next steps in full, and the first one in a few words; both may be empty."""
+    """A secret's next steps in full, and the first one in a few words; all may be empty.
+
+    Attributes:
+        steps: ``to_do`` with each step as a line.
+    """
 
     to_do: str = ""
     next_step: str = ""
+    steps: tuple[str, ...] = ()
 
 
 def to_do(
@@ -129,10 +134,13 @@ class VaultReader:
             text = self._own_sentence(step) or for_operators(step, condition.name, service)
             return f"for {addressed}: {text}" if addressed not in ("", before) else text
 
-        text = with_deadline(joined(steps, sentence_of), condition)
+        *lines, last = linked(steps, sentence_of)
+        lines.append(with_deadline(last, condition))
         if cause and _endangers_former_value(cause, condition):
-            text += ". Do not revoke the former value"
-        return Advice(text, self._in_brief(steps[0]))
+            lines.append("Do not revoke the former value")
+        needed = [step for step in steps if not step.optional]
+        brief = self._in_brief(needed[0]) if needed else ""
+        return Advice(". ".join(lines), brief, tuple(lines))
 
     def _in_brief(self, step: Step) -> str:
         if self._others_for(step):

@@ -80,6 +80,7 @@ class SecretStatus:
         unrevoked: The former credentials that may still work, since their revocation fails.
         unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
         next_step: The first step of ``to_do`` in a few words; None from an older bridge.
+        steps: ``to_do`` with each step as a line; empty from an older bridge.
     """
 
     source: str
@@ -115,6 +116,7 @@ class SecretStatus:
     unrevoked: tuple[int, ...] = ()
     unchecked: str | None = None
     next_step: str | None = None
+    steps: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -135,7 +135,7 @@ def _next_step(row: Row, now: float) -> str:
         return row.next_step
     if row.state in (ABSENT, UNCONFIRMED):
         return "see below" if row.to_do else ""
-    if row.to_do:  # an older bridge has written only the whole text
+    if _needs_a_step(row):  # an older bridge has written only the whole text
         lead = _END_OF_CLAUSE.split(row.to_do)[0]
         return re.sub("^for ", "ask ", lead)
     if row.state == State.ROLLING:
@@ -146,6 +146,11 @@ def _next_step(row: Row, now: float) -> str:
     return ""
 
 
+def _needs_a_step(row: Row) -> bool:
+    """Return whether somebody has to act; ``next_step`` is empty if all steps are optional."""
+    return bool(row.to_do if row.next_step is None else row.next_step)
+
+
 def _explanations(listing: Listing) -> Iterator[str]:
     if listing.state != RUNNING:
         note = " Its rows show what it last reported." if listing.rows else ""
@@ -153,7 +158,9 @@ def _explanations(listing: Listing) -> Iterator[str]:
         if listing.to_do:
             yield f"  To do: {listing.to_do}"
         return
-    troubled = (row for row in listing.rows if row.to_do or row.overdue is None or code_of(row))
+    troubled = (
+        row for row in listing.rows if _needs_a_step(row) or row.overdue is None or code_of(row)
+    )
     alike = grouped(((_explanation(row), row.to_do), row.secret) for row in troubled)
     for (explanation, to_do), secrets in alike.items():
         yield f"{few([f'{listing.name}/{secret}' for secret in secrets])}: {explanation}"

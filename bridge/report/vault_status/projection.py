@@ -55,7 +55,6 @@ MAX_ANNOTATION = 512
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
 _BLOCKED = {reason for reason in Reason if reason.family == Family.BLOCKED}
 _LEASE_ID = re.compile(r"(/creds/[^/\s]+/)[\w.-]{20,}")
-_NEXT_POLL = re.compile(r"; next \w+ at \S+$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,7 +355,7 @@ class _Secret:
         )
         awaited = [obstacle.steps for obstacle in waits_for[: wording.MAX_OBSTACLES]]
         steps = reader.advice({hold.reason for hold in self.holds}, awaited)
-        return replace(status, to_do=steps.to_do, next_step=steps.next_step)
+        return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
     def _with_hand_made(
         self, status: SecretStatus, waits_for: list[Obstacle], hand_made: Sequence[DockerSecret]
@@ -433,7 +432,11 @@ class _Secret:
         in_use = [v.identity.version for v in reversed(self.versions) if v.id in swarm.live_ids]
         has_current = current is not None and current.id in swarm.live_ids
         failure = self._failure(current)
-        summary = wording.summary(status, failure, reason, in_use, has_current=has_current)
+        is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
+        is_issuing = self.source.leased and is_due
+        summary = wording.summary(
+            status, failure, reason, in_use, has_current=has_current, is_issuing=is_issuing
+        )
         summary += (
             wording.overdue(status) + wording.still_valid(status) + wording.warnings(condition)
         )
@@ -495,7 +498,7 @@ class _Secret:
 
     def _message(self) -> str:
         """Return the message without lease ids and accessors, which Vault's errors may quote."""
-        message = _NEXT_POLL.sub("", _LEASE_ID.sub(r"\1...", self.condition.message))
+        message = _LEASE_ID.sub(r"\1...", self.condition.message)
         for leased in filter(None, (version.leased for version in self.versions)):
             for hidden in filter(None, (leased.lease, leased.accessor)):
                 message = message.replace(hidden, "...")

@@ -75,6 +75,7 @@ class Verdict:
         frees: The words for the value that may be revoked now, such as ``v6``; else empty.
         keep_former: Whether the former value must stay valid unless the result is ``DONE``.
         is_imminent: Whether another verdict usually follows within moments.
+        steps: ``to_do`` with each step as a line; empty if it is not split.
     """
 
     result: Result
@@ -86,6 +87,7 @@ class Verdict:
     frees: str = field(default="", kw_only=True)
     keep_former: bool = field(default=True, kw_only=True)
     is_imminent: bool = field(default=False, kw_only=True)
+    steps: tuple[str, ...] = field(default=(), kw_only=True)
 
 
 UPDATING = Verdict(
@@ -345,7 +347,7 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
 
 def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
     if not goal.until_unused:
-        return Verdict(Result.DONE, status.summary, status.to_do)
+        return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps)
     former = _former(goal, status)
     if former == "in use":
         held = status.rollout == "held" and status.reason != Reason.PAUSED
@@ -362,7 +364,7 @@ def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdi
         message = f"{status.summary}; the value before v{rotation} is unused"
         to_do = f"revoke only the value before v{rotation}: that of v{rotation} is still in use"
         return Verdict(Result.DONE, message, to_do, frees=frees)
-    return Verdict(Result.DONE, status.summary, status.to_do, frees=frees)
+    return Verdict(Result.DONE, status.summary, status.to_do, steps=status.steps, frees=frees)
 
 
 def _was_pruned(status: SecretStatus) -> bool:
@@ -390,4 +392,4 @@ def _verdict_from_status(result: Result, status: SecretStatus) -> Verdict:
     message = mask_stored_text(status.error or status.message)  # an older bridge may not have
     explain = with_cause if status.cause is None else explained
     text = explain(status.summary, "" if of_another_version else message, status.state)
-    return Verdict(result, text, status.to_do)
+    return Verdict(result, text, status.to_do, steps=status.steps)

@@ -58,6 +58,7 @@ def summary(
     in_use: Sequence[int],
     *,
     has_current: bool = False,
+    is_issuing: bool = False,
 ) -> str:
     """Return one line, which stays the same while a rollout goes from task to task.
 
@@ -66,6 +67,7 @@ def summary(
         reason: Why the current version is held, if it is.
         in_use: The versions that tasks have.
         has_current: Whether the current one is among them; a deleted path counts from 1 again.
+        is_issuing: Whether a new credential is due, which has no number yet.
     """
     used = _in_use(in_use)
     current = f"v{status.vault_version}" if status.vault_version else "the secret"
@@ -76,6 +78,8 @@ def summary(
     if status.reason == Reason.RELEASE_ROLLED_BACK:
         former = _FORMER[status.former] if status.complete else ""
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
+    if is_issuing:
+        return f"{used}; a new credential is about to be issued"
     if status.complete is None or status.state != State.SYNCED:
         return f"{current} is being rolled out"
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"

@@ -108,7 +108,7 @@ def test_one_secret_fits_on_a_narrow_terminal() -> None:
     console = Console(file=out, width=80, force_terminal=True, color_system=None, highlight=False)
     print_one(condition, report.world.swarm, "production", console, NOW)
     shown = out.getvalue()
-    assert "set aside for some" in shown
+    assert "failed on a service" in shown
     assert "2027-01-15T07:50:00Z" in shown
     assert re.search(r"^  v\d+ on \S+: failed 2027-", shown, re.MULTILINE)
     assert max(map(len, map(str.rstrip, shown.splitlines()))) <= 80

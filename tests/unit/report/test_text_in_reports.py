@@ -30,7 +30,7 @@ def held():
 
 
 def test_a_plan_with_holds_is_not_up_to_date(held):
-    assert plan_markdown(held[1], max_in_flight=1).endswith("\nNo changes: 12 held.\n")
+    assert plan_markdown(held[1], max_in_flight=1).endswith("\nNothing to start now: 12 held.\n")
 
 
 @FEW

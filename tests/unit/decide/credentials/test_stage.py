@@ -577,7 +577,7 @@ def test_rotate_request_during_a_pause_is_reported_as_held() -> None:
     quiet = plan_for([generation_secret(1)], "db_v1", pauses=paused)
     assert quiet.holds == ()
     (lease,) = quiet.conditions[0].leases
-    assert (lease.next, lease.next_at) != ("a new generation is made after the pause", None)
+    assert (lease.next, lease.next_at) != ("a new credential is issued after the pause", None)
     requests = {"db": OperatorRequest(do=Do.ROTATE, at="t", to=1, why="it leaked")}
     plan = plan_for([generation_secret(1)], "db_v1", pauses=paused, wishes=requests)
     (hold,) = plan.holds

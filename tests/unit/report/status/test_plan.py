@@ -57,7 +57,7 @@ def test_piped_plan_has_one_line_for_each_change() -> None:
     ]
     assert "Plan: 1 to create, 3 to roll." in lines
     assert (
-        "At most 1 service at a time: the next one waits until one has converged, not baked."
+        "At most 1 service at a time: the next one starts when Swarm has completed an update."
         in lines
     )
     assert max(map(len, lines)) > 80
@@ -113,7 +113,7 @@ def test_secrets_with_the_same_cause_are_one_row() -> None:
     forecast = foresee(sealed().desired, report.world, report.plan, Memory(), report.at)
     lines = _text((report.plan, forecast)).splitlines()
     assert lines[0].startswith("  ! 12 secrets  VaultUnreachable: Vault is sealed (shop_")
-    assert lines[-1] == "No changes: 12 held."
+    assert lines[-1] == "Nothing to start now: 12 held."
     assert "  ! edge_tls_key " in _text((report.plan, forecast), verbose=True)
 
 

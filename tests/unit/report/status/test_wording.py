@@ -85,7 +85,7 @@ def test_a_line_names_one_expiry_and_that_is_the_earliest():
         lease_ends=NOW + 1800,
         custody_ends=NOW + 600,
         hard_end=NOW + 9 * 3600,
-        next="a new generation is made",
+        next="a new credential is issued",
         next_at=NOW + 6 * 3600,
         because=f"it expires at {timestamp(NOW + 9 * 3600)}",
     )
