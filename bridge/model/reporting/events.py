@@ -442,7 +442,7 @@ FIELDS: Mapping[str, tuple[str, str]] = {
     "outlet": ("text", "what could not be published"),
     "address": ("text", "where the bridge answers over HTTP, or the guard's socket"),
     "path": ("text", "the path of the request, shortened"),
-    "rule": ("text", "the [rule of the guard](../explanation/guard.md#rules) that refused"),
+    "rule": ("text", "the [rule of the guard](../reference/guard.md#rules) that refused"),
     "write": ("text", "`create`, `update` or `remove`; or `compare`, a guess of a secret's value"),
     "object": ("text", "kind and name of what is written, as in `service shop_api`"),
     "labels": ("text", "names of the labels that change, never their values"),
