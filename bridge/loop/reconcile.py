@@ -308,7 +308,8 @@ class Reconciler:
         finally:
             self._remember(cycle, outcomes)
             self._auditor.end()
-        self._started_services.update(_updated_services(outcomes))
+        if self._reviewed:
+            self._started_services.update(_updated_services(outcomes))
         return Step(world, plan, outcomes)
 
     def _copy_new_records(self, outcomes: Iterable[Outcome]) -> None:

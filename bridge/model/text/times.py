@@ -9,7 +9,8 @@ from functools import lru_cache
 _INSTANT = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
 
 
-@lru_cache(maxsize=65_536)
+# Each rotation brings new times, so this cache always fills up: 0.25 MiB for each 1,000 entries.
+@lru_cache(maxsize=2048)
 def instant(text: str) -> int:
     """Parse an RFC 3339 time into nanoseconds since the epoch.
 

@@ -65,6 +65,7 @@ class StateLog:
         self._rotations = {c.name: c.rotation for c in plan.conditions if c.rotation}
         holds = {(h.secret, h.service, str(h.reason)): h for h in plan.holds if not h.waits}
         self._log_states(plan.conditions, {(secret, reason) for secret, _, reason in holds})
+        self._forget_removed(plan.conditions)
         self._log_warnings(plan.notices)
         new = [hold for key, hold in holds.items() if key not in self._held]
         for group in _groups(new, lambda hold: str(hold.reason)):
@@ -74,6 +75,14 @@ class StateLog:
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
         self._log_lifted_holds(sorted(self._held - holds.keys() - retrying))
         self._held = set(holds) | retrying
+
+    def _forget_removed(self, conditions: Collection[Condition]) -> None:
+        """Drop the states of secrets that are gone: those of a tree come and go without end."""
+        if len(self._logged) <= len(conditions):
+            return
+        for name in self._logged.keys() - {condition.name for condition in conditions}:
+            del self._logged[name]
+            self._states.pop(name, None)
 
     def _log_lifted_holds(self, lifted: Iterable[tuple[str, str, str]]) -> None:
         for group in _groups(lifted, lambda key: key[2]):

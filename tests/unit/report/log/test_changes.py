@@ -159,3 +159,11 @@ def test_hold_is_not_lifted_during_a_retry() -> None:
     assert "held" not in events
     state_log.tell(_plan(1, held=False))
     assert "no_longer_held" in log.take_events()
+
+
+def test_a_removed_secret_is_forgotten() -> None:
+    log = _Log()
+    state_log = StateLog(log)
+    for count in (2, 1, 2):
+        state_log.tell(_plan(count, held=False))
+    assert [fields["secret"] for _, fields in log.lines] == ["s0", "s1", "s1"]
