@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import queue
 import signal
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -81,8 +83,8 @@ def guard(
     log, rules = logs.logger(), _rules(options, max_versions)
     if not options.expects_a_file:
         raise click.UsageError(f"there is no {options.config}: name the bridge's file with -c")
-    signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # for all threads; this one waits for them
     refuse_new_privileges()
+    signals = _receive_signals()
     with _starting_to_listen(listen):
         server = Guard(rules, listen, str(engine))
     server.check_engine()
@@ -90,10 +92,12 @@ def guard(
         if server.has_lost_socket():
             with _starting_to_listen(listen, message="nobody answered there any more"):
                 server.take_socket_back()
-        received = signal.sigtimedwait(_SIGNALS, _SOCKET_CHECK)
-        if received is None:
+        server.write_log.flush_if_due()
+        try:
+            received = signals.get(timeout=_SOCKET_CHECK)
+        except queue.Empty:
             continue
-        if received.si_signo != signal.SIGHUP:
+        if received != signal.SIGHUP:
             deadline = time.monotonic() + handover
             while time.monotonic() < deadline and not server.is_replaced():
                 time.sleep(0.1)
@@ -107,6 +111,20 @@ def guard(
             for problem in error.problems:
                 log.warning(Event.CONFIGURATION_REJECTED, message=str(problem))
     sys.exit(Exit.UNEXPECTED)
+
+
+def _receive_signals() -> queue.Queue[int]:
+    """Block the guard's signals for all later threads, and return a queue that receives them."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    signals: queue.Queue[int] = queue.Queue()
+
+    def receive() -> None:
+        while True:
+            # Not `sigtimedwait`: if SIGSTOP outlasts its timeout, Python 3.11 invents a signal.
+            signals.put(signal.sigwait(_SIGNALS))
+
+    threading.Thread(target=receive, daemon=True).start()
+    return signals
 
 
 @contextmanager

@@ -25,7 +25,8 @@ from bridge.guard.rules import (
     new_saved_labels,
 )
 from bridge.guard.shown import Json, bridge_labels, only
-from bridge.guard.writes import Verb, Write, changed_labels, changed_references
+from bridge.guard.writes import Verb, Write, as_lease_write, changed_labels, changed_references
+from bridge.model.cycle.leadership import lease_config_name
 from bridge.model.stored.alias import labels_of_others
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
@@ -233,15 +234,21 @@ class _Call:
         self._write_labels("config", raw, _with_others(raw, labels_in(self.body)))
 
     def _create(self, kind: str, spec: Json) -> Any:
-        labels = changed_labels({}, spec["Labels"])
-        self.record(Write(write=Verb.CREATE, object=f"{kind} {spec['Name']}", labels=labels))
+        self._record_labels(Verb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
         return only(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
 
     def _write_labels(self, kind: str, raw: Json, labels: dict[str, str]) -> None:
         spec = raw["Spec"]
-        changed = changed_labels(spec.get("Labels") or {}, labels)
-        self.record(Write(write=Verb.UPDATE, object=f"{kind} {spec['Name']}", labels=changed))
+        self._record_labels(Verb.UPDATE, f"{kind} {spec['Name']}", spec.get("Labels") or {}, labels)
         self._write(kind, raw, spec | {"Labels": labels})
+
+    def _record_labels(
+        self, verb: Verb, subject: str, before: dict[str, str], after: dict[str, str]
+    ) -> None:
+        write = Write(write=verb, object=subject, labels=changed_labels(before, after))
+        if subject == f"config {lease_config_name(self.rules.instance)}":
+            write = as_lease_write(write, before, after)
+        self.record(write)
 
     # --- services --------------------------------------------------------------------------------
 

@@ -9,7 +9,6 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from dataclasses import asdict
 from http import HTTPStatus
 from math import inf
 from pathlib import Path
@@ -23,6 +22,7 @@ from bridge.guard.listener import is_abandoned, listening
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, NoAnswer, Refused, Rule
 from bridge.guard.rules import Rules
+from bridge.guard.write_log import WriteLog
 from bridge.guard.writes import Verb, Write
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
@@ -57,6 +57,7 @@ class Guard:
 
     def __init__(self, rules: Rules, listen: Path, engine: str) -> None:
         self.rules = rules
+        self.write_log = WriteLog()
         self._quota = TreeQuota()
         self._engine = engine
         self._listen = listen
@@ -116,6 +117,7 @@ class Guard:
         """Finish the requests in flight. The socket's file stays: it may be a successor's."""
         self._server.should_exit = True
         self.thread.join()
+        self.write_log.flush()
 
     async def _serve(self, scope: Message, receive: Receive, send: Send) -> None:
         query = scope["query_string"]
@@ -148,8 +150,7 @@ class Guard:
 
         def record(write: Write) -> None:
             writes.append(write)
-            fields = {key: str(value) for key, value in asdict(write).items() if value}
-            logger().info(Event.GUARD_ALLOWED, path=path, **fields)
+            self.write_log.record(write, path)
 
         try:
             if len(content) > MAX_BODY:

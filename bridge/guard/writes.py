@@ -1,20 +1,25 @@
 """Describes an allowed write for the log, by names alone.
 
-The values of labels are left out too: a lease's id or an accessor lets its reader revoke it.
+The values of labels are left out too: a lease's id or an accessor lets its reader revoke it. The
+one exception is the leader's host.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from bridge.model.cycle.leadership import HOLDER, Holder
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.service import Reference
 
 _MAX_LABELS = 2000
 """Characters for the names of labels. A state config has thousands, which the client chooses."""
+
+_MAX_HOST = 100
 
 
 class Verb(StrEnum):
@@ -28,13 +33,15 @@ class Verb(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Write:
-    """A write that the rules have allowed. The attributes are the fields of its log line.
+    """A write that the rules have allowed. Its texts are the fields of its log line.
 
     Attributes:
         object: Its kind and name, as in ``service shop_api``.
         labels: The names of the labels that are set, changed or dropped.
         references: The references that a service loses and gets.
         message: Any other change.
+        leader: For the leader's lease: the holder's host, as that bridge names it.
+        is_renewal: Whether it only extends that lease.
     """
 
     write: Verb
@@ -42,6 +49,36 @@ class Write:
     labels: str = ""
     references: str = ""
     message: str = ""
+    leader: str = ""
+    is_renewal: bool = False
+
+
+def as_lease_write(write: Write, before: Mapping[str, str], after: Mapping[str, str]) -> Write:
+    """Return a write of the leader's lease with its meaning, given the config's labels."""
+    former = _holder(before)
+    holder = _holder(after)
+    if holder is None:
+        return replace(write, message="no bridge leads")
+    write = replace(write, leader=shortened(holder.host, _MAX_HOST))
+    if former is None or former.id != holder.id:
+        return replace(write, message="a bridge takes the lead")
+    if _without_times(before) != _without_times(after):
+        return write
+    # All renewals must be equal, although a second one within a second changes no label.
+    return replace(write, labels=HOLDER, is_renewal=True)
+
+
+def _holder(labels: Mapping[str, str]) -> Holder | None:
+    try:
+        return Holder.read(labels)
+    except (RecursionError, OverflowError):  # the client chooses the JSON
+        return None
+
+
+def _without_times(labels: Mapping[str, str]) -> dict[str, object]:
+    """Return a held lease's labels without the two fields that a renewal refreshes."""
+    holder = json.loads(labels[HOLDER]) | {"at": None, "watch_period": None}
+    return {**labels, HOLDER: holder}
 
 
 def changed_labels(before: Mapping[str, str], after: Mapping[str, str]) -> str:
