@@ -9,8 +9,13 @@ from bridge import encode
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
+from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing
+
+_MOUNT_KEPT = 60.0
+"""Seconds for which a mount stays known as KV v2. Otherwise each poll of a missing path would take
+two requests, and the path of ``vault.requests`` is missing until somebody writes a request."""
 
 
 class Kv:
@@ -23,6 +28,7 @@ class Kv:
 
     def __init__(self, session: Session) -> None:
         self._session = session
+        self._versioned_until: dict[str, float] = {}
 
     def metadata(self, path: Source, *, patient: bool = True) -> Json:
         """Read the metadata document of a KV v2 path: its versions, no values.
@@ -109,11 +115,16 @@ class Kv:
 
     def unversioned(self, path: Source) -> VaultRefused | None:
         """Return an error if the path's engine is known not to be KV version 2."""
-        mount = self._read_mount(path)
-        engine = mount.get("type")
-        # A KV engine that was enabled without options has version 1, and reports none.
-        if not mount or str((mount.get("options") or {}).get("version")) == "2":
+        if boot_clock() < self._versioned_until.get(path.mount, 0.0):
             return None
+        mount = self._read_mount(path)
+        if not mount:
+            return None
+        # A KV engine that was enabled without options has version 1, and reports none.
+        if str((mount.get("options") or {}).get("version")) == "2":
+            self._versioned_until[path.mount] = boot_clock() + _MOUNT_KEPT
+            return None
+        engine = mount.get("type")
         if engine not in ("kv", "generic"):
             message = f"{path.mount}/ is a {engine} engine, not KV"
             return VaultRefused(Reason.MOUNT_MISSING, message, hint="correct `mount`")
