@@ -44,6 +44,7 @@ docker:
 
 poll:
   interval: auto            # how often each Vault path is checked; auto is 1s to 30s, for about 2 requests a second
+  at_rest: 1s               # with auto: the shortest period of a KV path that has not just changed; `init` writes 30s
   # trigger: {mount: secret, path: bridge-trigger}   # read every second; a write to this path starts a poll
 
 rollout:

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
-from rich.filesize import decimal
-
+from bridge.check.estimate import AUDIT_BYTES as AUDIT_BYTES  # noqa: PLC0414 - released here
+from bridge.check.estimate import describe_load, parts_at_rest
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
@@ -20,20 +20,14 @@ from bridge.model.versions.source import Ending
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS
 from bridge.observe.vault.pace import Load, pace_of
-from bridge.observe.vault.requests import PERIOD as REQUESTS_PERIOD
 from bridge.report.terminal.rows import counted
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import Units
 
-AUDIT_BYTES = (4_000, 9_500)
-"""Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
-
 POLLING = "poll.interval"
 """The key at which the load on Vault is reported."""
-
-_DAY = 86400
 
 
 def check_folders(units: Units, view: VaultView) -> Iterator[Finding]:
@@ -76,7 +70,8 @@ def check_polling(
         for s in desired.secrets
     )
     load = Load.of(units.at(view.as_of), lists=lists, lookups=REQUESTS * leases)
-    load = replace(load, units=load.units + in_trees)
+    certificates = sum(s.leased and s.source.ending == Ending.EXPIRY for s in desired.secrets)
+    load = replace(load, units=load.units + in_trees, certificates=certificates)
     for finding in check_period(len(sources), load.units, settings, load):
         bound = "; less if paths of trees are unused, or read by folder" if in_trees else ""
         yield replace(finding, message=finding.message + bound)
@@ -98,11 +93,6 @@ def _check_trigger(vault: Vault, configured: Trigger) -> Finding:
     return Finding(Level.OK, "poll.trigger", f"{path} is read every second")
 
 
-def _daily_load(rps: float) -> str:
-    low, high = (decimal(round(rps * _DAY * size)) for size in AUDIT_BYTES)
-    return f"at rest {rps * _DAY:,.0f} requests and about {low} to {high} of audit log a day"
-
-
 def check_period(
     paths: int, requests: int, settings: Settings, load: Load | None = None
 ) -> Iterator[Finding]:
@@ -115,24 +105,29 @@ def check_period(
     if not paths:
         return
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    pace = pace_of(load or Load(requests), settings)
-    period = pace.period
-    rps = pace.rps
-    if settings.vault.trigger:
-        rps += 1 / trigger.PERIOD
-    if settings.vault.requests:
-        rps += 1 / REQUESTS_PERIOD
-    daily = _daily_load(rps)
-    together = f", in {counted(requests, 'request')}" if requests != paths else ""
-    every = duration_text(round(period, 1))
-    subject = "the one path" if paths == 1 else f"each of {paths} paths"
-    message = f"{subject} of Vault is asked for every {every}{together}"
-    if interval is None or period <= interval:
-        yield Finding(Level.OK, POLLING, f"{message}; {daily}, or less with a longer `{POLLING}`")
+    load = load or Load(requests)
+    pace = pace_of(load, settings)
+    daily = describe_load(parts_at_rest(pace, settings))
+    message = _describe_period(paths, load, pace.longest)
+    if interval is None or pace.period <= interval:
+        key = "poll.at_rest" if interval is None and load.in_kv else POLLING
+        yield Finding(Level.OK, POLLING, f"{message}; {daily}; a longer `{key}` lowers it")
         return
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
     message += f", and not every {duration_text(interval)}: {allowed}; raise it, or the interval"
     yield Finding(Level.WARNING, POLLING, f"{message}; {daily}")
+
+
+def _describe_period(paths: int, load: Load, period: float) -> str:
+    every = duration_text(round(period, 1))
+    if not load.in_kv:
+        return f"each role of Vault is asked for at least every {every}"
+    roles = load.units - load.in_kv
+    kv_paths = paths - roles
+    noun = "KV path" if roles else "path"
+    subject = f"the one {noun}" if kv_paths == 1 else f"each of {kv_paths} {noun}s"
+    together = f", in {counted(load.in_kv, 'request')}" if load.in_kv != kv_paths else ""
+    return f"{subject} of Vault is asked for every {every}{together}"
 
 
 def _listed_finding(mount: str, units: list[Unit]) -> Finding:

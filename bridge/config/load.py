@@ -419,6 +419,7 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
         ),
         docker=_docker(document.docker, resolve_path),
         poll_interval=document.poll.interval if isinstance(document.poll.interval, float) else None,
+        poll_at_rest=document.poll.at_rest,
         http=_http(document.http, resolve_path) if document.http else None,
         audit=audit,
         notify=tuple(_receiver(notify, resolve_path) for notify in document.notify),

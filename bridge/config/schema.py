@@ -300,6 +300,11 @@ class Poll(Model):
     1s and 30s, for about 2 requests a second in total, and checks a path more often just after it
     has changed.
     """
+    at_rest: Interval = 1.0
+    """With `interval: auto`, the shortest time between two checks of a KV path or tree that has not
+    just changed. A write to it is noticed up to this much later. Roles, leases, `trigger` and
+    `vault.requests` keep their pace. `init` writes `30s`.
+    """
     trigger: Trigger | None = None
     """A path that the bridge reads every second. A write to it starts a poll of the paths listed in
     its field `paths`, or of all paths if it lists none.

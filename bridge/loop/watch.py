@@ -20,6 +20,8 @@ from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
 from bridge.model.stored.leased import GenerationView
+from bridge.model.stored.requests import OperatorRequest
+from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.watcher import SwarmWatch
@@ -72,6 +74,7 @@ class Watch:
         self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
         self._generations: Mapping[str, GenerationView] = {}
+        self._requests: Mapping[str, OperatorRequest] = {}
 
     @contextmanager
     def watching(self, ring: Callable[[], object]) -> Iterator[None]:
@@ -143,6 +146,8 @@ class Watch:
         triggered = view.triggered
         answers_trigger = triggered != self._view.triggered
         swarm = self.swarm.look_at_all() if answers_trigger else self.swarm.look()
+        if self._read_for_new_requests(swarm):
+            view = self._watcher.view()
         view, resolved = self._follow_trees(World(view, swarm))
         now = self._clock()
         if answers_trigger:
@@ -161,6 +166,18 @@ class Watch:
         self._view = view = replace(view, generations=self._generations, triggered=triggered)
         refused = self._rechecks.refusals(self._desired.secrets, swarm.mirrors)
         return World(view, swarm, self._verifier.found(), refused_logins=refused), resolved
+
+    def _read_for_new_requests(self, swarm: SwarmView) -> bool:
+        """Read the paths that operators' new requests are about; return whether there were any.
+
+        A command such as `adopt` follows a write to Vault, which a path at rest does not show yet.
+        """
+        names = [name for name, wish in swarm.wishes.items() if wish != self._requests.get(name)]
+        self._requests = swarm.wishes
+        if not (names and self._watcher.is_slowed_at_rest):
+            return False
+        self._watcher.read_again(self._sources_named(names), CONFIRM)
+        return True
 
     def read_again(self, world: World, sources: Collection[Source]) -> World:
         """Reread some paths; return the updated world, or the identical object if none changed.

@@ -214,9 +214,11 @@ def _docker_lines(answers: Answers) -> Iterator[str]:
 
 def _poll_lines(answers: Answers) -> Iterator[str]:
     trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
-    yield "# poll:"
-    yield "#   interval: auto          # how often each Vault path is checked for changes"
-    yield f"#   trigger: {trigger}   # off by default; a write to this path starts a poll"
+    yield "poll:"
+    yield "  at_rest: 30s              # a write to a KV path is noticed up to this much later;"
+    yield "                            # the default of 1s costs 350 MB of audit log a day or more"
+    yield "  # interval: auto          # a duration replaces at_rest, and slows roles and leases"
+    yield f"  # trigger: {trigger}   # off by default; a write to this path starts a poll"
 
 
 def _secret_lines(answers: Answers) -> Iterator[str]:

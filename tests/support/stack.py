@@ -102,9 +102,10 @@ class BridgeStack:
             check=False,
         )
         assert result.returncode == 0, result.stderr
-        quick = "\npoll: {interval: 500ms}\nretain: {versions: 2, min_age: 0s}\n"
+        quick = "\nretain: {versions: 2, min_age: 0s}\n"
         quick += "rollout:\n  bake: 1s\n  max_in_flight: 3\n"
-        config.write_text(config.read_text().replace("\nrollout:\n", quick))
+        text = config.read_text().replace("\npoll:\n", "\npoll:\n  interval: 500ms\n")
+        config.write_text(text.replace("\nrollout:\n", quick))
 
     def make_secret_id(self) -> str:
         """Return a fresh secret id, which the bridges may log in with."""

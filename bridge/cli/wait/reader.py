@@ -27,6 +27,7 @@ from bridge.report.vault_status.documents import (
     Version,
     parse,
 )
+from bridge.report.vault_status.next_read import with_next_read
 from bridge.report.vault_status.verdict import (
     Goal,
     Instance,
@@ -70,6 +71,7 @@ class Reader:
         self._indexes: dict[str, tuple[Stored, Stored]] = {}
         self._triggers = Triggers(vault, path, warn)
         self._has_waited = False
+        self._started = inf
         self._is_role = engine != "kv2" and (self._is_named_as_role() or self._is_listed_as_role())
         if engine == "kv1" and not self._is_role:
             raise VaultRefused(
@@ -111,6 +113,7 @@ class Reader:
 
     def _read_verdicts(self, goal: Goal) -> Verdicts:
         now = vault_time(self._vault)
+        self._started = min(self._started, now)
         statuses = [(name, self._with_answer(entry)) for name, entry in self._read_instances(now)]
         if not self._is_role:  # last, so that a version written meanwhile is noticed
             document = self._metadata()
@@ -128,15 +131,25 @@ class Reader:
         verdicts = {
             (name, secret): verdict
             for name, entry in statuses
-            for secret, verdict in (
-                {"": entry} if isinstance(entry, Verdict) else judge(goal, entry)
-            ).items()
+            for secret, verdict in self._judge(goal, entry).items()
         }
         self._has_waited |= any(
             verdict.result in (Result.ROLLING, Result.HELD, Result.AWAY)
             for verdict in verdicts.values()
         )
         return verdicts | self._absent_verdicts(verdicts, {name for name, _ in statuses})
+
+    def _judge(self, goal: Goal, instance: Instance | Verdict) -> dict[str, Verdict]:
+        if isinstance(instance, Verdict):
+            return {"": instance}
+        verdicts = judge(goal, instance)
+        trigger = instance.heartbeat.trigger if instance.heartbeat else None
+        if trigger and self._triggers.was_written(trigger):
+            return verdicts  # they rest on a read that followed the question
+        return {
+            secret: with_next_read(verdict, goal, instance, secret, started=self._started)
+            for secret, verdict in verdicts.items()
+        }
 
     def _with_answer(self, instance: Instance | Verdict) -> Instance | Verdict:
         """Write an instance's trigger, and record whether its heartbeat answers it."""

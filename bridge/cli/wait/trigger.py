@@ -39,6 +39,10 @@ class Triggers:
             return False
         return read_at >= self._written_at[full_path]
 
+    def was_written(self, trigger: TriggerEntry) -> bool:
+        """Return whether Vault has accepted our write to a trigger."""
+        return f"{trigger.mount}/{trigger.path}" in self._written_at
+
     def ask(self, trigger: TriggerEntry) -> None:
         """Write a trigger, unless it was written since the last ``forget``, or refused."""
         full_path = f"{trigger.mount}/{trigger.path}"

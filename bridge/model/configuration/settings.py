@@ -278,11 +278,13 @@ class Settings:
         audit: None if no evidence is kept.
         notify: The receivers of notifications.
         poll_interval: Seconds between two requests for one path of Vault; None for ``auto``.
+        poll_at_rest: Under ``auto``, the fewest such seconds for a KV path without a recent change.
     """
 
     vault: VaultSettings
     docker: DockerSettings
     poll_interval: float | None = None
+    poll_at_rest: float = 1.0
     http: HttpSettings | None = None
     audit: AuditSettings | None = None
     notify: tuple[Receiver, ...] = ()

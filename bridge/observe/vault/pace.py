@@ -3,12 +3,14 @@
 Vault writes each request to its audit log, so ``poll.interval: auto`` aims at ``QUIET_RPS`` for all
 reads of an idle bridge, but reads each path at least every ``LONGEST_PERIOD``. Logins fail from the
 moment a lease is revoked or a single static role is rotated, so these have priority.
+
+``poll.at_rest`` then slows the reads of KV alone. The requests that it saves go to nothing else.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.model.configuration.settings import Settings
 from bridge.model.vault.folder import Unit
@@ -22,6 +24,7 @@ from bridge.model.versions.source import Ending, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
+    is_in_kv,
     list_pause,
     watch_period,
     with_lists,
@@ -53,6 +56,9 @@ class Load:
         extra: A second one for each pair of static roles, and for each dynamic role's mount.
         lists: One for each subfolder of a tree.
         lookups: For leases and their custody tokens.
+        roles: The units that are any other roles.
+        certificates: Each takes one look-up less, having no custody token, and its role takes one
+            request more, for the issuer's revocation. The periods ignore that.
     """
 
     units: int
@@ -60,6 +66,13 @@ class Load:
     extra: int = 0
     lists: int = 0
     lookups: int = 0
+    roles: int = field(default=0, kw_only=True)
+    certificates: int = field(default=0, kw_only=True)
+
+    @property
+    def in_kv(self) -> int:
+        """The units that are no roles."""
+        return self.units - self.urgent - self.roles
 
     @classmethod
     def of(cls, units: Sequence[Unit], *, lists: int = 0, lookups: int = 0) -> Load:
@@ -68,7 +81,17 @@ class Load:
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
         extra += sum(s.leased and s.ending != Ending.ROTATION for s in sources)
-        return cls(len(units), urgent, extra, lists, lookups)
+        roles = sum(not is_in_kv(unit) for unit in units) - urgent
+        return cls(len(units), urgent, extra, lists, lookups, roles=roles)
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A share of the load: so many requests in each period, which is in seconds."""
+
+    subject: str
+    requests: int
+    period: float
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -79,6 +102,8 @@ class Pace:
         period: The period of everything that has none of its own.
         brisk: The period if the audit log were no concern; retries and hold-backs scale with it.
         rps: The resulting requests per second.
+        longest: The period of KV paths; ``period`` if there are none.
+        parts: The requests that make up ``rps``.
     """
 
     period: float
@@ -86,10 +111,17 @@ class Pace:
     urgent: float
     lookups: float
     rps: float
+    longest: float = 0.0
+    parts: tuple[Part, ...] = ()
+
+
+def period_at_rest(settings: Settings) -> float:
+    """Return ``poll.at_rest``; 0 if an explicit interval replaces it."""
+    return settings.poll_at_rest if settings.poll_interval is None else 0.0
 
 
 def pace_of(load: Load, settings: Settings) -> Pace:
-    """Return the pace that ``poll.interval`` and ``vault.max_rps`` give a load."""
+    """Return the pace that ``poll`` and ``vault.max_rps`` give a load."""
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
     brisk = watch_period(interval, with_lists(load.units, load.lists), max_rps)
     period = urgent = lookups = brisk
@@ -103,10 +135,25 @@ def pace_of(load: Load, settings: Settings) -> Pace:
         spare_rps = QUIET_RPS - load.urgent / urgent - load.lookups / lookups
         others = (plain + load.lists) / spare_rps if spare_rps > 0 else LONGEST_PERIOD
         period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
-    lists = max(period, list_pause(load.lists, load.units, period, max_rps))
-    rps = plain / period + load.urgent / urgent + load.lists / lists
-    rps += min(load.lookups / lookups, max_rps * LOOKUPS)
-    return Pace(period=period, brisk=brisk, urgent=urgent, lookups=lookups, rps=rps)
+    longest = max(period, period_at_rest(settings)) if load.in_kv else period
+    lists = max(longest, list_pause(load.lists, load.units, period, max_rps))
+    all_lookups = max(lookups, load.lookups / (max_rps * LOOKUPS))
+    parts = (
+        Part("KV paths", load.in_kv, longest),
+        Part("subfolders of trees", load.lists, lists),
+        Part("roles", load.roles + load.extra + load.certificates, period),
+        Part("single static roles", load.urgent, urgent),
+        Part("leases and certificates", load.lookups - load.certificates, all_lookups),
+    )
+    return Pace(
+        period=period,
+        brisk=brisk,
+        urgent=urgent,
+        lookups=lookups,
+        rps=sum(part.requests / part.period for part in parts),
+        longest=longest,
+        parts=tuple(part for part in parts if part.requests),
+    )
 
 
 class RecentChanges:

@@ -34,6 +34,7 @@ class VaultSchedule:
             at the same moments.
         brisk: A shorter period for the backoff during an outage, and for the gap after an
             unscheduled read.
+        at_rest: A longer period for the units in KV.
 
     Attributes:
         away: Whether Vault as a whole is unavailable.
@@ -41,11 +42,18 @@ class VaultSchedule:
     """
 
     def __init__(
-        self, units: Sequence[Unit], period: float, offset: float, brisk: float | None = None
+        self,
+        units: Sequence[Unit],
+        period: float,
+        offset: float,
+        brisk: float | None = None,
+        *,
+        at_rest: float = 0.0,
     ) -> None:
         self.away = False
         self.resumes = 0.0
         self._period, self._brisk = period, brisk or period
+        self._at_rest = at_rest
         self._repeat_at: dict[Unit, float] = {}
         self._offset = offset
         self._failures = 0
@@ -55,8 +63,12 @@ class VaultSchedule:
 
     @property
     def period(self) -> float:
-        """Seconds between two requests for the same unit, without errors."""
+        """Seconds between two requests for the same unit, without errors and ``at_rest``."""
         return self._period
+
+    def period_of(self, unit: Unit) -> float:
+        """Return the seconds between two requests for this unit, without errors."""
+        return max(self._period, self._at_rest) if is_in_kv(unit) else self._period
 
     @property
     def count(self) -> int:
@@ -207,13 +219,19 @@ class VaultSchedule:
 
     def _next_slot(self, number: int, started: float) -> float:
         """Return the time of a unit's next slot, at least half a brisk period after a request."""
-        slot = (self._offset + number / len(self._units)) % 1.0 * self._period
-        periods = (started + self._brisk / 2 - slot) // self._period + 1
-        return slot + periods * self._period
+        period = self.period_of(self._units[number])
+        slot = (self._offset + number / len(self._units)) % 1.0 * period
+        periods = (started + self._brisk / 2 - slot) // period + 1
+        return slot + periods * period
 
     def _set_due(self, number: int, when: float) -> None:
         self._due[number] = when
         heapq.heappush(self._heap, (when, number))
+
+
+def is_in_kv(unit: Unit) -> bool:
+    """Return whether a unit is a KV path, a folder of them or a tree, as opposed to a role."""
+    return not unit.sources[0].leased
 
 
 def watch_period(interval: float | None, units: int, max_rps: float) -> float:

@@ -24,7 +24,7 @@ from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.cache import Seen, VaultAnswers, is_away
-from bridge.observe.vault.pace import Load, RecentChanges, pace_of
+from bridge.observe.vault.pace import Load, RecentChanges, pace_of, period_at_rest
 from bridge.observe.vault.read import is_up_after, look_at
 from bridge.observe.vault.schedule import MOST_OF_RPS, VaultSchedule, list_pause
 from bridge.runtime.clock import Clock
@@ -95,7 +95,9 @@ class VaultWatcher:
         self._lookups = 0
         self._pace = pace_of(Load.of(units), settings)
         offset = random.random()  # noqa: S311 - no secret depends on it
-        self._schedule = VaultSchedule(units, self._pace.period, offset, self._pace.brisk)
+        self._schedule = VaultSchedule(
+            units, self._pace.period, offset, self._pace.brisk, at_rest=period_at_rest(settings)
+        )
         self._recent = RecentChanges()
         self._throttle = Throttle()
         # A session that the caller of ``Loop`` supplies need not report these.
@@ -133,7 +135,12 @@ class VaultWatcher:
     def period(self) -> float:
         """Seconds between two requests for one path, as far as ``max_rps`` and Vault allow."""
         throttled = self._schedule.count * self._throttle.gap(self._clock.boot())
-        return max(self._schedule.period, throttled)
+        return max(self._pace.longest, throttled)
+
+    @property
+    def is_slowed_at_rest(self) -> bool:
+        """Whether ``poll.at_rest`` lengthens the period of KV paths."""
+        return self._pace.longest > self._pace.period
 
     def lookup_period(self, requests: int) -> float:
         """Reserve rate for this many lease look-ups; return the seconds between their rounds."""
@@ -539,11 +546,13 @@ class VaultWatcher:
     def _speed_up_after_change(
         self, changed: list[Source], held_back_before: int, now: float
     ) -> None:
-        """Poll changed paths more often, and read all paths once a second change is held back."""
+        """Poll changed paths more often, and read all paths if the change may be one of many."""
         if self._settings.poll_interval is not None:
             return  # a configured interval is kept
         self._recent.add(changed, now)
-        if held_back_before <= 1 and self._answers.held_back > 1:
+        # Slowed polls would not come upon a second change while the first is held back.
+        enough = 1 if self.is_slowed_at_rest else 2
+        if held_back_before < enough <= self._answers.held_back:
             # A restore or a new policy? Read every path before the hold-back expires.
             self._schedule.want(self._sources, now, first=False)
             self._changed.notify_all()
@@ -583,7 +592,7 @@ class VaultWatcher:
         else:
             period = self._recent.period(unit, started)  # a correction may follow a change
 
-        if period is not None and period < self._pace.period:
+        if period is not None and period < self._schedule.period_of(unit):
             self._schedule.want(unit, started + period, first=False)
             self._changed.notify_all()
 

@@ -120,6 +120,7 @@ class _Worker(threading.Thread):
         self._leads_until = 0.0
         if report.leads and report.world and report.plan:
             now = report.at + boot_clock() - received_at
+            self._writer.poll_period = report.holder.watch_period if report.holder else 0.0
             self._writer.follow(configuration, report.world, report.plan, now)
             self._leads_until = received_at - report.took + TTL
         elif report.outage:

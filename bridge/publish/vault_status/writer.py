@@ -10,7 +10,7 @@ import uuid
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, replace
-from math import inf
+from math import ceil, inf
 from typing import Any, Generic, TypeVar
 
 from bridge.config import Configuration
@@ -116,6 +116,9 @@ class Writer:
 
     Args:
         clock: Monotonic seconds.
+
+    Attributes:
+        poll_period: Seconds between two reads of a KV path at rest; 0 while it is not known.
     """
 
     def __init__(
@@ -130,6 +133,7 @@ class Writer:
         self._store = Documents(session, settings.mount)
         self._folder = f"{settings.prefix}/{instance}/"
         self._annotation_key = PREFIX + instance if settings.annotate else ""
+        self.poll_period = 0.0
         self._id = uuid.uuid4().hex
         self._projector = Projector(annotates=settings.annotate)
         self._projection = Projection({}, {})
@@ -252,6 +256,7 @@ class Writer:
             index_version=self._copies.get(INDEX).version,
             trigger=self._trigger,
             pages=0 if self._due_pages() else len(self._projection.pages),
+            poll_period=ceil(self.poll_period) or None,
         )
 
     def _refresh_heartbeat(self) -> None:

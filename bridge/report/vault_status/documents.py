@@ -201,6 +201,7 @@ class Heartbeat:
         index_version: Makes the heartbeat change with the index, so readers may cache that.
         deadline: While the swarm is away: when the first credential in use ends, RFC 3339.
         pages: The number of pages; 0 while one is outdated, None from a bridge that writes none.
+        poll_period: Seconds between two reads of a KV path at rest; None from an older bridge.
     """
 
     state: str
@@ -213,6 +214,7 @@ class Heartbeat:
     trigger: TriggerEntry | None
     deadline: str | None = None
     pages: int | None = None
+    poll_period: int | None = None
 
     def vouches_for(self, key: str) -> bool:
         """Return whether a document was up to date when this was written."""

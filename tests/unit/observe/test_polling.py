@@ -22,20 +22,27 @@ from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, created, desired_of, leased, wanted
 
 
-def _settings(interval=None):
+def _settings(interval=None, at_rest=1.0):
     vault = VaultSettings(address="http://v", auth=TokenFile(""))
-    return Settings(vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval)
+    return Settings(
+        vault=vault,
+        docker=DockerSettings("unix:///d"),
+        poll_interval=interval,
+        poll_at_rest=at_rest,
+    )
 
 
 class _Polled:
-    def __init__(self, count, interval=None):
+    def __init__(self, count, interval=None, at_rest=1.0):
         self.now, self.reads, self.error, self.up = 1000.0, [], None, True
         self.paths = [KvPath("", "kv", f"p{n}/db") for n in range(count)]
         self.versions = dict.fromkeys(self.paths, 1)
         desired = desired_of(secrets=[wanted(f"s{n}", path=p) for n, p in enumerate(self.paths)])
         vault = SimpleNamespace(kv=self, is_up=lambda: self.up)
         clock = Clock(lambda: self.now, lambda: self.now)
-        self.watcher = VaultWatcher(vault, lambda: vault, desired, _settings(interval), clock)
+        self.watcher = VaultWatcher(
+            vault, lambda: vault, desired, _settings(interval, at_rest), clock
+        )
         self.watcher.catch_up()
 
     def metadata(self, path, **_):

@@ -1,0 +1,62 @@
+"""Relates the verdicts of ``wait`` to the bridge's next read of the path. Pure; times are Vault's.
+
+A success always rests on a read that has seen Vault's current version. An error has no such proof:
+the user may have corrected a policy, or undeleted the version, since the bridge last read the path.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import ceil
+
+from bridge.model.reasons import GONE_FROM_VAULT, Reason
+from bridge.model.text.times import duration_text, moment, timestamp
+from bridge.report.vault_status.verdict import LEEWAY, Goal, Instance, Result, Verdict
+
+_SHORT_PERIOD = 2
+"""Seconds of a period that is not worth a mention: ``wait`` gives any hold longer than that."""
+
+_REPORTING = 5.0
+"""Seconds for which a bridge may hold an answer back before its status shows it."""
+
+_READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, Reason.MANY_MISSING}
+"""The holds that the next read may lift although nobody has written a version."""
+
+
+def with_next_read(
+    verdict: Verdict, goal: Goal, instance: Instance, secret: str, *, started: float
+) -> Verdict:
+    """Return a secret's verdict, with the time of the next read if it depends on that.
+
+    Args:
+        started: When ``wait`` began.
+    """
+    period = instance.heartbeat.poll_period if instance.heartbeat else None
+    if not secret or goal.current is None or period is None or period <= _SHORT_PERIOD:
+        return verdict
+    pace = f"reads the path every {duration_text(period)}"
+
+    if verdict.result == Result.HELD and _has_read_error(instance, secret):
+        due = ceil(started + period)
+        if instance.now > due + _REPORTING:
+            return verdict
+        message = f"the bridge {pace}, next by {timestamp(due)}. Until now: {verdict.message}"
+        return replace(verdict, result=Result.UNCONFIRMED, message=message)
+
+    status = instance.secrets.get(secret)
+    if verdict.result == Result.UNCONFIRMED and (status is None or status.seen != goal.current):
+        due = ceil(moment(goal.current.created) + period)
+        if instance.now > due + LEEWAY:
+            return replace(verdict, message=f"{verdict.message}; it normally {pace}")
+        return replace(verdict, message=f"{verdict.message}; it {pace}, next by {timestamp(due)}")
+    return verdict
+
+
+def _has_read_error(instance: Instance, secret: str) -> bool:
+    if status := instance.secrets.get(secret):
+        return status.reason in _READ_ERRORS or status.cause in _READ_ERRORS
+    # Without a document, it is a path that a tree does not mirror yet.
+    unresolved = instance.index.unresolved if instance.index else {}
+    if secret in unresolved:
+        return unresolved[secret] in _READ_ERRORS
+    return not _READ_ERRORS.isdisjoint(unresolved.values())

@@ -1,0 +1,70 @@
+"""``poll.at_rest`` slows the KV paths that have not changed, and nothing else."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.folder_lists import check_period
+from bridge.model.configuration.settings import StatusSettings
+from bridge.model.vault.folder import Unit
+from bridge.observe.vault.pace import Load, pace_of
+from bridge.observe.vault.schedule import VaultSchedule
+from bridge.sources.kv.source import KvPrefix
+from bridge.sources.static.source import StaticRoles
+from tests.support.builders import PATH, ROLE
+from tests.unit.observe.test_polling import _Polled, _settings
+
+ROLES = [ROLE, StaticRoles("", "db", ("a",)), StaticRoles("", "db", ("b", "c"))]
+UNITS = [Unit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES)]
+
+
+@pytest.mark.parametrize(
+    ("count", "interval", "at_rest", "period"),
+    [(1, None, 30, 30), (10, None, 30, 30), (10, None, 300, 300), (10, None, 2, 5), (1, 5, 30, 5)],
+)
+def test_the_period_at_rest(count, interval, at_rest, period):
+    polled = _Polled(count, interval, at_rest)
+    polled.run(5)
+    assert len(polled.run(600)) == count * 600 / period
+    assert polled.watcher.period == period
+
+
+@pytest.mark.parametrize("count", [1, 10])
+def test_a_changed_path_is_read_each_second_and_then_rests_again(count):
+    polled = _Polled(count, at_rest=30)
+    changed = polled.paths[0]
+    polled.versions[changed] = 2
+    polled.run(31)
+    assert polled.run(20).count(changed) >= 19
+    polled.run(60)
+    assert polled.run(60).count(changed) == 2
+
+
+def test_a_restore_is_seen_on_all_paths_at_once():
+    polled = _Polled(3, at_rest=30)
+    polled.versions = dict.fromkeys(polled.paths, 0)
+    while not (reads := polled.run(1)):
+        pass
+    assert set(reads) == set(polled.paths)
+
+
+def test_roles_and_leases_keep_their_pace():
+    load = Load.of(UNITS, lookups=2)
+    usual = pace_of(load, _settings())
+    slowed = pace_of(load, _settings(at_rest=30))
+    assert [part.subject for part in slowed.parts if part not in usual.parts] == ["KV paths"]
+    schedule = VaultSchedule(UNITS, 5, 0, at_rest=30)
+    assert [schedule.period_of(unit) for unit in UNITS] == [30, 30, 5, 5, 5]
+
+
+def test_the_estimate_is_the_sum_of_its_named_parts():
+    settings = _settings(at_rest=30)
+    settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
+    (finding,) = check_period(11, 11, settings, Load(11, urgent=1))
+    assert "each of 10 KV paths of Vault is asked for every 30s; at rest 118,080" in finding.message
+    assert (
+        "28,800 for KV paths (10 every 30s) + 86,400 for single static roles (1 every 1s)"
+        " + 2,880 for `vault.status` (2 every 1m)"
+    ) in finding.message
