@@ -10,6 +10,7 @@ from tests.bench import (
     growth,
     guard,
     guard_reads,
+    rest,
     rotation,
     scale,
     shared,
@@ -21,5 +22,5 @@ from tests.bench.figures import print_table
 
 if __name__ == "__main__":
     of_size = (scale, speed, bulk, shared)
-    figures = (*of_size, rotation, waiting, guard, guard_reads, turns, growth, evidence)
+    figures = (rest, *of_size, rotation, waiting, guard, guard_reads, turns, growth, evidence)
     print_table(chain.from_iterable(each.all_figures() for each in figures))
