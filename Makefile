@@ -192,6 +192,8 @@ bench: needs-servers ## Measure what the bridge costs, and that no request or lo
 	@$(BIN)/python -m tests.bench.deploys
 	@echo
 	@$(BIN)/python -m tests.bench.recovery
+	@echo
+	@$(BIN)/python -m tests.bench.endurance
 
 docs: $(STAMP) ## Generate the reference pages
 	@$(BIN)/python docs/generate.py

@@ -100,7 +100,7 @@ class Site:
         for node in self.nodes.names:
             import_haproxy(self.nodes.engine(node), "haproxy:3.0")
 
-    def init(self, options="", *, haproxy=False):
+    def init(self, options="", *, haproxy=False, at_rest="1s"):
         example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
         self.sh(instead(example, {"make image\n": ""}))
         self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
@@ -117,6 +117,7 @@ class Site:
         assert output.endswith("vault-bridge deploy\n")
         assert "vault write" not in output
         self.hurry()
+        self.manager.edit("bridge.yaml", "at_rest: 30s", f"at_rest: {at_rest}")
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")
 
     def deploy_and_rotate(self):
@@ -462,7 +463,7 @@ def test_set_up_with_vault_below_a_path_prefix(site):
 @pytest.mark.acceptance
 def test_set_up_behind_haproxy(site):
     site = site(1)
-    site.init(haproxy=True)
+    site.init(haproxy=True, at_rest="30s")
     site.deploy_and_rotate()
 
 

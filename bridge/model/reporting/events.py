@@ -401,7 +401,10 @@ EVENTS: Mapping[Event, About] = {
         ("rule", "path", "message"),
     ),
     Event.GUARD_ALLOWED: About(
-        "info", "the guard sends a write to the engine", ("write", "object", "path")
+        "info",
+        "the guard sends a write to the engine; with `count`, it has sent so many plain renewals of"
+        " the leader's lease",
+        ("write", "object", "path"),
     ),
     Event.GUARD_WRITE_FAILED: About(
         "info",
@@ -434,7 +437,7 @@ FIELDS: Mapping[str, tuple[str, str]] = {
     "state": ("state", "`Synced`, `Rolling`, `Held` or `Degraded`"),
     "vault_version": ("number or null", "current version in Vault; null where it is not known"),
     "running_version": ("number or null", "oldest version that a task has; null for none"),
-    "count": ("number", "how many secrets or services one line stands for"),
+    "count": ("number", "how many secrets, services or renewals one line stands for"),
     "leader": ("text", "host of the bridge that leads"),
     "program_version": ("text", "version of vault-swarm-bridge"),
     "secrets": ("number", "secrets in the configuration"),
