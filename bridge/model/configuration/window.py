@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -19,6 +20,9 @@ _SEPARATOR = re.compile(r"\s*([-\u2013,])\s*")
 @dataclass(frozen=True, slots=True)
 class Window:
     """A maintenance window: a time range on some days of the week, in a time zone.
+
+    It follows the local clock. If the clock skips all of it, as when summer time begins, it opens
+    at that jump and lasts as long as usual.
 
     Attributes:
         days: Days on which it opens; 0 is Monday.
@@ -53,24 +57,68 @@ class Window:
 
     def is_open(self, now: float) -> bool:
         """Return whether the window is open at ``now``, in seconds since the epoch."""
-        local = datetime.fromtimestamp(now, ZoneInfo(self.zone))
-        minute, today = local.hour * 60 + local.minute, local.weekday()
-        yesterday = (today - 1) % 7
-        if self.opens < self.closes:
-            return today in self.days and self.opens <= minute < self.closes
-        late = today in self.days and minute >= self.opens
-        return late or (yesterday in self.days and minute < self.closes)
+        zone = ZoneInfo(self.zone)
+        local = _local_time(now, zone)
+        for start, end in self._spans(local, days_ahead=0):
+            if start <= local < end:
+                return True
+            jump = _jump_over(start, zone)
+            if jump is not None and end <= _local_time(jump, zone):
+                ends_at = jump + (end - start).total_seconds()
+                if jump <= now < ends_at:
+                    return True
+        return False
 
     def next_opening(self, now: float) -> float:
         """Return when the window next opens, in seconds since the epoch."""
-        local = datetime.fromtimestamp(now, ZoneInfo(self.zone))
-        midnight = local.replace(hour=0, minute=0, second=0, microsecond=0, fold=0)
-        for offset in range(9):
-            day = midnight + timedelta(days=offset)
-            opening = day.replace(hour=self.opens // 60, minute=self.opens % 60).timestamp()
-            if day.weekday() in self.days and opening > now:
-                return opening
+        zone = ZoneInfo(self.zone)
+        for start, end in self._spans(_local_time(now, zone), days_ahead=8):
+            for opening in _openings(start, end, zone):
+                if opening > now and self.is_open(opening):
+                    return opening
         raise AssertionError("a window needs at least one day of the week")
+
+    def _spans(self, local: datetime, days_ahead: int) -> Iterator[tuple[datetime, datetime]]:
+        """Yield the local times at which it opens and closes, from the day before ``local``."""
+        midnight = local.replace(hour=0, minute=0, second=0, microsecond=0)
+        length = timedelta(minutes=(self.closes - self.opens) % _MIDNIGHT or _MIDNIGHT)
+        for offset in range(-1, days_ahead + 1):
+            if (local.weekday() + offset) % 7 in self.days:
+                start = midnight + timedelta(days=offset, minutes=self.opens)
+                yield start, start + length
+
+
+def _local_time(moment: float, zone: ZoneInfo) -> datetime:
+    return datetime.fromtimestamp(moment, zone).replace(tzinfo=None)
+
+
+def _moments(local: datetime, zone: ZoneInfo) -> tuple[float, float]:
+    """Return a local time as read before and after a change of the clock, if there is one."""
+    before = local.replace(tzinfo=zone, fold=0)
+    return before.timestamp(), before.replace(fold=1).timestamp()
+
+
+def _jump_over(local: datetime, zone: ZoneInfo) -> float | None:
+    """Return when the clock jumps over a local time, forward or back; None if it does not."""
+    first, last = sorted(_moments(local, zone))
+    if first == last:
+        return None
+    former_offset = datetime.fromtimestamp(first, zone).utcoffset()
+
+    def has_jumped(second: int) -> bool:
+        return datetime.fromtimestamp(second, zone).utcoffset() != former_offset
+
+    return first + bisect_left(range(int(first), int(last)), True, key=has_jumped)
+
+
+def _openings(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
+    """Return the moments at which the clock may enter a span of local time, the earliest first."""
+    first, second = _moments(start, zone)
+    if first > second:
+        moments = [_jump_over(start, zone)]  # the clock skips the start
+    else:
+        moments = [first, second, _jump_over(end, zone)]  # it may be put back into the span
+    return sorted(moment for moment in moments if moment is not None)
 
 
 def opening_of(windows: Iterable[Window], now: float) -> float | None:

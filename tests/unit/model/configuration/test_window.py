@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -47,6 +47,32 @@ def test_opening_follows_daylight_saving_time() -> None:
     window = Window.read("Sun 04:00-05:00", "Europe/Berlin")
     assert window.next_opening(at("2026-10-24T12:00")) == at("2026-10-25T04:00")
     assert window.next_opening(at("2026-03-28T12:00")) == at("2026-03-29T04:00")
+
+
+@pytest.mark.parametrize(
+    ("allow", "zone", "day", "changes"),
+    [
+        ("Sun 02:00-03:00", "Europe/Berlin", "2026-03-29", "01:00 02:00"),
+        ("Sun 02:15-02:45", "Europe/Berlin", "2026-03-29", "01:00 01:30"),
+        ("Sun 02:30-04:00", "Europe/Berlin", "2026-03-29", "01:00 02:00"),
+        ("Sun 01:30-02:30", "Europe/Berlin", "2026-03-29", "00:30 01:00"),
+        ("Sun 02:00-03:00", "Europe/Berlin", "2026-10-25", "00:00 02:00"),
+        ("Sun 02:15-02:45", "Europe/Berlin", "2026-10-25", "00:15 00:45 01:15 01:45"),
+        ("Sat 23:00-02:30", "Europe/Berlin", "2026-10-25", "21:00 00:30 01:00 01:30"),
+        ("Sun 00:00-01:00", "America/Havana", "2026-03-08", "05:00 06:00"),
+        ("Sun 02:00-02:30", "Australia/Lord_Howe", "2026-10-04", "15:30 16:00"),
+    ],
+)
+def test_a_window_opens_when_announced_although_the_clock_changes(allow, zone, day, changes):
+    """``changes`` are the times, in UTC, at which it opens and closes."""
+    window, midnight = Window.read(allow, zone), int(at(day))
+    minutes = range(midnight - 43200, midnight + 43200, 60)
+    changed = [now for now in minutes if window.is_open(now) != window.is_open(now - 1)]
+    assert " ".join(f"{datetime.fromtimestamp(now, UTC):%H:%M}" for now in changed) == changes
+    for now in minutes:
+        later = [opening for opening in changed[::2] if opening > now]
+        if later and not window.is_open(now):
+            assert opening_of([window], now) == later[0]
 
 
 def test_days_accept_lists_and_ranges_and_default_to_every_day() -> None:
