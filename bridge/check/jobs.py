@@ -57,8 +57,10 @@ def _rerun_message(service: Service) -> str:
     if not service.starts_from_zero:
         return f"{message}: it runs again only when its count is raised, not by `--force` alone"
     if service.replicated_job:
-        return f"{message}: the next deploy runs it again, as every deploy does"
-    return f"{message}, which removes its tasks and their logs: the next deploy runs it again"
+        message += ": the next deploy runs it again, as every deploy does"
+    else:
+        message += ", which removes its tasks and their logs: the next deploy runs it again"
+    return f"{message}; if cron is to start it with `--force`, give it `on_finished_job: hold`"
 
 
 def _hold_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
