@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -255,6 +256,10 @@ def false_claims(record: Record) -> Iterator[Violation]:
                 yield Violation("false claim", (claim.secret,), claim.asked, message)
 
 
+def names_task(message: str, task_id: str, node: str) -> bool:
+    return task_id[:12] in message and node in re.findall(r"[\w.-]+", message)
+
+
 @dataclass(slots=True)
 class _Span:
     first: float
@@ -274,13 +279,17 @@ class _Facts:
         self._refused: dict[str, dict[str, _Span]] = defaultdict(dict)
         self._used: dict[str, dict[tuple[int, str], _Span]] = defaultdict(dict)
         self._in_spec: dict[str, dict[tuple[int, str], _Span]] = defaultdict(dict)
+        self._refused_tasks: dict[str, dict[str, _Span]] = defaultdict(dict)
+        self._down_nodes: dict[str, str] = {}
         versions = _versions_of_credentials(record)
         for use in record.uses:
             if use.result == "refused":
                 _extend(self._refused[use.secret], use.credential, use.at)
+                _extend(self._refused_tasks[use.credential], use.task, use.at)
             if use.credential in versions:
                 _extend(self._used[use.secret], (versions[use.credential], use.task), use.at)
         for snapshot in record.snapshots:
+            self._down_nodes.update((t.id, t.down_node) for t in snapshot.tasks if t.down_node)
             for service, spec in snapshot.specs.items():
                 for secret, version in spec.items():
                     _extend(self._in_spec[secret], (version, service), snapshot.at)
@@ -298,7 +307,9 @@ class _Facts:
         for credential, span in self._refused[claim.secret].items():
             kill = record.kills.get(credential)
             since = span.first + (kill.hidden_for if kill else 0.0)
-            if span.last > claim.answered and self._is_noticeable(since, claim):
+            tasks = self._refused_tasks[credential].items()
+            goes_on = any(self._goes_on_unreported(task, times, claim) for task, times in tasks)
+            if goes_on and self._is_noticeable(since, claim):
                 yield f"{credential} was refused from {clock(span.first)} to {clock(span.last)}"
         for version, (at, _) in record.written.get(claim.secret, {}).items():
             # While no task runs, for another secret's sake, there is no running version.
@@ -307,9 +318,17 @@ class _Facts:
                 yield f"Vault had version {version} since {clock(at)}, which was not running"
         for (version, task), span in self._used[claim.secret].items():
             is_older = version < max(claim.running_version or 0, claim.vault_version or 0)
-            if is_older and span.last > claim.answered and self._is_noticeable(span.first, claim):
+            goes_on = is_older and self._goes_on_unreported(task, span, claim)
+            if goes_on and self._is_noticeable(span.first, claim):
                 who = _describe_task(record, task)
                 yield f"{who} used the older version {version} until {clock(span.last)}"
+
+    def _goes_on_unreported(self, task: str, span: _Span, claim: Claim) -> bool:
+        """``Synced`` excludes a task on a node that is down, but only if it names both."""
+        if span.last <= claim.answered:
+            return False
+        node = self._down_nodes.get(task)
+        return node is None or not names_task(claim.message, task, node)
 
     def _against_unused(self, claim: Claim) -> Iterator[str]:
         """Allow no delay here: people revoke a value on this word."""

@@ -19,12 +19,18 @@ class Use:
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """A task. ``versions`` has the version of each secret, or None for an alias."""
+    """A task.
+
+    Attributes:
+        versions: The version of each secret, or None for an alias.
+        down_node: The host name of its node, if Swarm calls that down.
+    """
 
     id: str
     service: str
     running: bool
     versions: dict[str, int | None]
+    down_node: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -88,6 +88,7 @@ class Watcher:
         at = time.time()
         services = self._engine.call("GET", "/services")
         tasks = self._engine.call("GET", "/tasks")
+        down = down_nodes(self._engine)
         names = {s["ID"]: s["Spec"]["Name"].rpartition("_")[2] for s in services}
         states = {names[s["ID"]]: s.get("UpdateStatus", {}).get("State") for s in services}
         snapshot = Snapshot(
@@ -96,7 +97,7 @@ class Watcher:
             frozenset(
                 n for n, state in states.items() if state in ("updating", "rollback_started")
             ),
-            tuple(_task(t, names[t["ServiceID"]]) for t in tasks if t["ServiceID"] in names),
+            tuple(_task(t, names[t["ServiceID"]], down) for t in tasks if t["ServiceID"] in names),
         )
         self._record.snapshots.append(snapshot)
         for secret in self._engine.call("GET", "/secrets"):
@@ -145,9 +146,17 @@ def _claim(asked: float, source: str, secret: str, document: Json) -> Claim:
     )
 
 
-def _task(raw: Json, service: str) -> Task:
+def down_nodes(engine: Engine) -> dict[str, str]:
+    """Return the host names of the nodes that are down, by id."""
+    nodes = (node for node in engine.call("GET", "/nodes") if node["Status"]["State"] == "down")
+    return {node["ID"]: node["Description"]["Hostname"] for node in nodes}
+
+
+def _task(raw: Json, service: str, down: dict[str, str]) -> Task:
     running = raw["Status"]["State"] == raw["DesiredState"] == "running"
-    return Task(raw["ID"], service, running, _versions(raw["Spec"]))
+    return Task(
+        raw["ID"], service, running, _versions(raw["Spec"]), down.get(raw.get("NodeID", ""))
+    )
 
 
 def _versions(template: Json) -> dict[str, int | None]:

@@ -86,6 +86,28 @@ def test_synced_is_false_once_the_bridge_could_have_noticed(at, outages, violati
     assert len(list(judge.false_claims(record))) == violations
 
 
+@pytest.mark.parametrize(
+    ("down_node", "message", "violations"),
+    [
+        ("m2", "task left on m2", 0),
+        ("m2", "", 2),
+        ("m2", "task left on m22", 2),
+        ("m2", "task other on m2", 2),
+        (None, "task left on m2", 2),
+    ],
+)
+def test_synced_excludes_only_a_named_task_on_a_node_that_is_down(down_node, message, violations):
+    task = Task("left", "api", False, {"orders": 1}, down_node)
+    record = Record(
+        uses=[Use(at, "left", "orders", "x-orders-1#a", "refused") for at in (10, END)],
+        snapshots=[Snapshot(END, {}, frozenset(), (task,))],
+        claims=[claim(100, running_version=2, message=message)],
+    )
+    assert len(list(judge.false_claims(record))) == violations
+    record.claims = [claim(100, running_version=2, message=message, unused=(1,))]
+    assert len(list(judge.false_claims(record))) == violations + 1
+
+
 def test_synced_is_false_while_vault_has_a_newer_version():
     record = healthy()
     record.written["token"] = {2: (50, "x-token-2#a")}

@@ -1,0 +1,78 @@
+"""Names the tasks that may still run another version on a node that is down.
+
+Swarm has replaced such a task, but a node that is only cut off keeps it running. The node may never
+return, so the secret is ``Synced`` all the same, with this warning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from bridge.decide.context import Context
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.service import Task
+from bridge.model.swarm.view import SwarmView, grouped
+
+_Reported = TypeVar("_Reported", Condition, ServiceCondition)
+
+_MOST_TASKS = 10
+"""Tasks of one node that a message names."""
+
+_SHORT_ID = 12
+"""The length of a task's id in ``docker service ps``."""
+
+
+def with_lost_tasks(conditions: Iterable[Condition], context: Context) -> Iterator[Condition]:
+    """Yield the conditions with the warning, which no other warning may displace."""
+    swarm = context.swarm
+    for condition in conditions:
+        tasks = _tasks_left_behind(condition, context) if swarm.lost_tasks else []
+        if not tasks:
+            yield condition
+            continue
+        by_service = grouped((_service_name(task, swarm), task) for task in tasks)
+        services = tuple(_warned(s, by_service.get(s.name, ()), swarm) for s in condition.services)
+        yield replace(_warned(condition, tasks, swarm), services=services)
+
+
+def _tasks_left_behind(condition: Condition, context: Context) -> list[Task]:
+    swarm = context.swarm
+    version_ids = {version.id for version in swarm.mirrors_of(context.instance, condition.name)}
+    behind: set[Task] = set()
+    # The task's own version may be unknown: it was hand-made, or somebody has removed it.
+    for reported in condition.services:
+        if service := swarm.service_by_name.get(reported.name):
+            in_spec = version_ids & service.secret_ids
+            tasks = swarm.tasks_by_service.get(service.id, ())
+            behind.update(task for task in tasks if not in_spec <= task.secret_ids)
+    # Or its service was removed, or no longer takes the secret.
+    for version_id in version_ids:
+        if version_id not in swarm.services_by_secret:
+            behind.update(swarm.tasks_by_secret.get(version_id, ()))
+    return [task for task in behind if task.live and task.lost]
+
+
+def _warned(reported: _Reported, tasks: Sequence[Task], swarm: SwarmView) -> _Reported:
+    if not tasks or reported.state != State.SYNCED:
+        return reported
+    by_node = grouped((swarm.node_names.get(task.node, task.node), task) for task in tasks)
+    warnings = [_warning(node, by_node[node], swarm) for node in sorted(by_node)]
+    message = "; ".join(filter(None, (reported.message, *warnings)))
+    reason = Reason.NODE_LOST if reported.reason == Reason.UP_TO_DATE else reported.reason
+    return replace(reported, reason=reason, message=message)
+
+
+def _warning(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:
+    names = sorted(f"task {task.id[:_SHORT_ID]} of {_service_name(task, swarm)}" for task in tasks)
+    listed = ", ".join(names[:_MOST_TASKS])
+    if len(names) > _MOST_TASKS:
+        listed += f" and {len(names) - _MOST_TASKS} more"
+    return f"{listed} may still run a former version on the node {node}, which is down"
+
+
+def _service_name(task: Task, swarm: SwarmView) -> str:
+    service = swarm.service_by_id.get(task.service_id)
+    return service.name if service else "a removed service"
