@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from ipaddress import ip_address, ip_network
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
@@ -32,6 +30,7 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.engine_rights import GUARDED
 from bridge.model.swarm.fingerprint import FRAME
+from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView, hand_made_in_use
 from bridge.model.vault.view import VaultView
@@ -371,9 +370,6 @@ def _image_name(raw: Json) -> str:
     return str(container.get("Image", ""))
 
 
-_CONSTRAINT = re.compile(r"\s*([\w./-]+)\s*(==|!=)\s*(.*?)\s*")
-
-
 def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     """Return why no node has room for a new task while the old ones run; empty if one has.
 
@@ -388,7 +384,8 @@ def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     if (spec.get("UpdateConfig") or {}).get("Order") != "start-first":
         return ""
     placement = spec["TaskTemplate"].get("Placement") or {}
-    fitting = sum(_fits(node, placement.get("Constraints") or ()) for node in nodes)
+    available = (node for node in map(Node.read, nodes) if not node.unavailable)
+    fitting = sum(node.may_meet(placement.get("Constraints") or ()) for node in available)
     tasks = _task_count(spec, fitting)
     if not tasks:
         return ""
@@ -432,46 +429,3 @@ def _host_ports(spec: Json) -> list[str]:
         for port in ports
         if port.get("PublishMode") == "host" and port.get("PublishedPort")
     ]
-
-
-def _fits(node: Json, constraints: Iterable[str]) -> bool:
-    """Return whether a node is available and meets a service's constraints."""
-    spec = node.get("Spec") or {}
-    # Healthy nodes are `unknown` or `disconnected` for a moment after each election.
-    if spec.get("Availability") != "active" or node["Status"].get("State") == "down":
-        return False
-    return all(_meets_constraint(node, constraint) for constraint in constraints)
-
-
-def _meets_constraint(node: Json, constraint: str) -> bool:
-    match = _CONSTRAINT.fullmatch(constraint)
-    if match is None:
-        return True
-    key, operator, wanted = match.groups()
-    if key.lower() == "node.ip":
-        try:
-            within = ip_address(node["Status"].get("Addr")) in ip_network(wanted, strict=False)
-        except ValueError:
-            return False
-        return within == (operator == "==")
-    value = _node_attribute(node, key)
-    if value is None:
-        return True  # a key that is not known here
-    return (value.lower() == wanted.lower()) == (operator == "==")
-
-
-def _node_attribute(node: Json, key: str) -> str | None:
-    """Return a node's value for a constraint key; None if the key is unknown."""
-    spec, description = node.get("Spec") or {}, node.get("Description") or {}
-    platform, engine = description.get("Platform") or {}, description.get("Engine") or {}
-    for prefix, owner in (("node.labels.", spec), ("engine.labels.", engine)):
-        if key.lower().startswith(prefix):
-            return str((owner.get("Labels") or {}).get(key[len(prefix) :], ""))
-    attributes = {
-        "node.id": node.get("ID"),
-        "node.hostname": description.get("Hostname"),
-        "node.role": spec.get("Role"),
-        "node.platform.os": platform.get("OS"),
-        "node.platform.arch": platform.get("Architecture"),
-    }
-    return attributes.get(key.lower())

@@ -254,7 +254,7 @@ class _Switch:
         for alias_id in sorted(self._ids):
             for service in self._swarm.services_by_previous.get(alias_id, ()):
                 by_id[service.id] = service
-        return [service for service in by_id.values() if _takes_a_label(service)]
+        return [service for service in by_id.values() if _takes_a_label(service, self._swarm)]
 
     def _is_busy(self, service: Service) -> bool:
         """Return whether replacing the previous spec would cost somebody's release its rollback."""
@@ -313,8 +313,10 @@ class _Switch:
         )
 
 
-def _takes_a_label(service: Service) -> bool:
+def _takes_a_label(service: Service, swarm: SwarmView) -> bool:
     """Return whether a label can be written without running a job; a Swarm job is left alone."""
+    if swarm.is_unplaced(service):
+        return False  # after that write, Swarm would never place the tasks that wait for a node
     if service.is_job:
         return not service.reruns and service.kind != Kind.JOB
     # It may be a server that exited with 0. A label starts no task, but resumes a paused update.

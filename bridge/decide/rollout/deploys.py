@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.records import was_sent_back
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.aliases import Aliases, services_naming
 from bridge.decide.versions.use import untried_by
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Family, Reason, State
 
 
 def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollout]) -> None:
@@ -28,10 +29,23 @@ def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollou
         for rollout in in_the_way:
             _send_alone(rollout, name)
         return
+    if any(_blocks_switch(rollout, name, aliases) for rollout in users):
+        return  # that may last for ever, and nobody waits for it on the former value (I8)
     waiting = [rollout for rollout in sent_back if _may_stay(rollout, name, aliases)]
     others = [rollout for rollout in users if rollout not in waiting]
     for rollout in waiting:
         _hold_on_alias(rollout, name, others)
+
+
+def _blocks_switch(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
+    """Return whether the switch waits for a service whose new tasks cannot start."""
+    binding = rollout.bindings[name]
+    if _is_ready(rollout, name):
+        return False
+    if binding.wanted == aliases.due and not binding.on_alias:
+        return False  # the switch needs neither its proof nor its update
+    is_blocked = rollout.conditions[name].reason.family == Family.BLOCKED
+    return is_blocked or rollout.context.swarm.no_node_for(rollout.service) is not None
 
 
 def _naming_outdated(rollouts: Sequence[ServiceRollout], aliases: Aliases) -> list[ServiceRollout]:
@@ -56,14 +70,15 @@ def _send_alone(rollout: ServiceRollout, name: str) -> None:
     message = f"waits until the alias of {name} is switched"
     # A good version that leaves its alias too saves a restart, and a wait for this update's bake.
     others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
-    rollout.defer([other.held(Reason.WAITING_FOR_TURN, message, waits=True) for other in others])
+    held = (other for other in others if not passes(Gate.SOLO_UPDATE, other))
+    rollout.defer([other.held(Reason.WAITING_FOR_TURN, message, waits=True) for other in held])
 
 
 def _may_stay(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool:
     """Return whether a service can stay on the alias until the switch."""
     binding = rollout.bindings[name]
     wanted = binding.wanted
-    if wanted is None or binding.cannot_wait or binding.leaked or not _is_ready(rollout, name):
+    if wanted is None or passes(Gate.ALIAS_SWITCH, binding) or not _is_ready(rollout, name):
         return False
     if binding.alone:
         return False  # all others wait for this try, and the switch waits for them

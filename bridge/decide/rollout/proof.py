@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.placement import cannot_try
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.failing import fails_after_all
@@ -16,13 +17,13 @@ from bridge.model.stored.secret_version import SecretVersion
 def proved_version(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
-    """Return the newest version once all services but jobs are done, and each file has run."""
+    """Return the newest version once each file has run, and all that can try it are done."""
     newest = _newest_candidate(target, context)
     if newest is None:
         return None
     # A service whose tasks have merely exited with 0 is no job here: it may be a dead server.
     servers = (r for r in rollouts if not (r.reruns and r.service.is_job))
-    if not all(_is_done(server, newest) for server in servers):
+    if not all(_is_done(server, newest) or cannot_try(server, newest) for server in servers):
         return None
     if _is_proved(newest, rollouts) and not _has_untried_file(newest, target, rollouts, context):
         return newest
@@ -34,8 +35,8 @@ def partly_proved_version(
 ) -> SecretVersion | None:
     """Return the newest version if all servers have baked on it, and no rollout can prove more.
 
-    That is so if only jobs, or services that are scaled to 0, take one of its files. It is also so
-    if deploys cut a worker's runs short, which they do until the alias has the version.
+    That is so if only jobs, or services without replicas or a node, take one of its files. It is
+    also so if deploys cut a worker's runs short, which they do until the alias has the version.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
@@ -44,6 +45,8 @@ def partly_proved_version(
     for rollout in rollouts:
         service = rollout.service
         if service.is_job or not service.desired_tasks:
+            continue
+        if newest.baked_anywhere and cannot_try(rollout, newest):
             continue
         if lacks_only_a_whole_run(service, newest, context):
             awaits_a_run = True
@@ -74,6 +77,8 @@ def _has_untried_file(
         is_unproven_job = rollout.reruns and not _job_has_proved(rollout, version)
         if is_unproven_job and not version.has_baked(rollout.service.id):
             undecided.add(rollout.service.id)  # its task may have started, and be about to fail
+        if _has_had_no_node(rollout, version):
+            undecided.add(rollout.service.id)
     return bool(untried_by(version, target.secret, context.swarm, undecided=undecided))
 
 
@@ -81,8 +86,13 @@ def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bo
     """Return whether a server has run a version; a job counts only where there is no server."""
     servers = [rollout for rollout in rollouts if not rollout.reruns]
     if servers:
-        return any(has_run_on(server.service, version, server.context.swarm) for server in servers)
+        placed = (server for server in servers if not _has_had_no_node(server, version))
+        return any(has_run_on(server.service, version, server.context.swarm) for server in placed)
     return any(_job_has_proved(rollout, version) for rollout in rollouts)
+
+
+def _has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
 
 
 def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.rollout import conditions, records, verdict
+from bridge.decide.rollout import conditions, placement, records, verdict
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import exited_regularly, is_excused, wake_of
@@ -125,6 +125,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
 
     # Read the health first: reporting a quarantine may replace the condition that shows it.
     unhealthy = _reports_any(rollout, Reason.SERVICE_UNHEALTHY)
+    placement.report_unplaced(rollout)
     for binding in rollout.bindings.values():
         conditions.report_tasks_behind(rollout, binding)
         conditions.report_quarantine(rollout, binding)

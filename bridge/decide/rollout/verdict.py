@@ -272,7 +272,7 @@ def _quarantine(failure: Failure, version: SecretVersion, by: By) -> None:
 
 
 def _blame_service(failure: Failure, change: SecretChange) -> None:
-    """Leave the service on a proven version, unless Swarm reverted it or an operator chose it."""
+    """Leave the service on a proven version, unless it has a former one to return to."""
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
         # Without a mark the version would be rolled out again.
@@ -291,6 +291,23 @@ def _blame_service(failure: Failure, change: SecretChange) -> None:
     if former and version.order < former.order:
         # An operator's rollback led here. The mark lets the service return to its former version.
         records.quarantine(rollout, version, By.SERVICE, failure.why)
+    elif _was_proved_without(rollout, change):
+        records.quarantine(rollout, version, By.SERVICE, failure.why)
+
+
+def _was_proved_without(rollout: ServiceRollout, change: SecretChange) -> bool:
+    """Return whether a version became good while the service, as for want of a node, stayed behind.
+
+    It has kept its former version in use, so nobody was told to revoke that.
+    """
+    version, record, service = change.version, change.record, rollout.service
+    if record.back or record.baked or record.untried or record.repairs:
+        return False
+    if not 0 < service.created < moment(version.good):
+        return False
+    target = rollout.bindings[change.secret].target
+    baseline = (v for v in target.mirrors if v.id in record.before_ids and v.order < version.order)
+    return any(v.good and not v.quarantined and not target.why_withheld(v) for v in baseline)
 
 
 def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -> None:

@@ -2,6 +2,7 @@
 
 Jobs, missing services and those without the secret hold up nothing. The bridge's own service comes
 last, whatever wave names it. Each secret has its own order, and an expiring credential ignores it.
+A service that cannot be scheduled holds its wave only until another one has baked on the version.
 
 Even without waves, a job gets a candidate after the servers. No rollout tries it there, so a bad
 value would cost the job its next run.
@@ -14,6 +15,8 @@ from typing import NamedTuple
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.placement import cannot_try
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_own
 from bridge.decide.services.trials import lacks_only_a_whole_run
@@ -71,7 +74,7 @@ def _hold_jobs(
         holds = []
         for binding in job.ready:
             version = binding.candidate
-            if version is None or version == binding.current or binding.urgent:
+            if version is None or version == binding.current or passes(Gate.WAVE, binding):
                 continue
             if version.id not in trying:
                 trying[version.id] = _server_trying(version, users[version.secret])
@@ -111,7 +114,7 @@ def _wave_holds(rollout: ServiceRollout, fronts: Mapping[str, _Front | None]) ->
             continue  # every wave has passed
         if not comes_last and wave_of(rollout.service.name, waves) <= front.wave:
             continue  # it is this service's turn
-        if binding.urgent:
+        if passes(Gate.WAVE, binding):
             rollout.add_forced_notice(binding, front.why)
         else:
             yield binding.held(Reason.WAITING_FOR_WAVE, front.why, waits=front.waits)
@@ -127,7 +130,10 @@ def _front(
     """
     name = version.secret
     by_wave: dict[int, list[ServiceRollout]] = {}
+    has_had_a_canary = version.baked_anywhere
     for rollout in users:
+        if has_had_a_canary and cannot_try(rollout, version):
+            continue
         if not _has_passed(rollout, version):
             by_wave.setdefault(wave_of(rollout.service.name, waves), []).append(rollout)
     if not by_wave:

@@ -186,11 +186,23 @@ def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
 
     1. Vault's current version is unknown, or not mirrored (I9).
     2. A service changed while the swarm was read, so its references are unknown.
-    3. A service is between two versions: its rollout is open.
+    3. A service is between two versions: its rollout is open. A blocked one may stay so for ever,
+       and keeps only what it needs (I8).
     """
     if target.current is None or target.hold or target.create or swarm.torn:
         return True
-    return any(version.rolling for version in target.own)
+    return any(_is_on_its_way(version, swarm) for version in target.own if version.rolling)
+
+
+def _is_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether a version has an open rollout that goes on, forward or back."""
+    for service_id in filter(version.is_rolling_to, version.records):
+        service = swarm.service_by_id.get(service_id)
+        block = version.block_for(service_id)
+        stays_blocked = block is not None and not block.back
+        if not (stays_blocked or (service and swarm.no_node_for(service))):
+            return True
+    return False
 
 
 def _retained(versions: Sequence[SecretVersion], target: Target, retain: Retain) -> frozenset[str]:

@@ -138,14 +138,15 @@ def untried_by(
     Args:
         undecided: Ids of the services whose tasks do not count yet.
     """
-    takes = _files_of_jobs(version, swarm)
+    takes = _files_not_awaited(version, swarm)
     tried = _proved_earlier(version, swarm)
     for service, files in _services_with_files(version, swarm):
         takes[service.name] = files
         if service.id not in undecided and has_run_on(service, version, swarm):
             tried |= takes[service.name]
     for mapping in secret.services:
-        if mapping.service not in swarm.service_by_name:
+        listed = swarm.service_by_name.get(mapping.service)
+        if listed is None or (listed.name not in takes and swarm.no_node_for(listed)):
             named = {file.file for file in mapping.files}
             takes[mapping.service] = set(version.files) if "" in named else named
     if version.leased and tried:
@@ -153,12 +154,12 @@ def untried_by(
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
 
 
-def _files_of_jobs(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
-    """Return the files that each job takes of any version, since a rollout waits for no job."""
+def _files_not_awaited(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
+    """Return the files of any version that jobs take, and services that cannot be scheduled."""
     takes: dict[str, set[str]] = {}
     for other in swarm.mirrors_of(version.instance, version.secret):
         for service in swarm.services_by_secret.get(other.id, ()):
-            if service.exits:
+            if service.exits or swarm.no_node_for(service):
                 takes[service.name] = {ref.file for ref in service.references_to([other.id])}
     return takes
 

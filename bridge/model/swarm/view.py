@@ -20,6 +20,8 @@ from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorReque
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
+from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import NoNode, no_node_for
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
@@ -94,6 +96,7 @@ class SwarmView:
             rollout record names. Empty unless some version has several files or an alias, or is
             skipped.
         node_names: Host names by node id.
+        all_nodes: The nodes; none if any of them could not be parsed.
         part_of: The view of the whole swarm, if this one has only a group of its objects.
     """
 
@@ -120,6 +123,7 @@ class SwarmView:
     standing_in_files: frozenset[str] = frozenset()
     needed_files: frozenset[str] = frozenset()
     node_names: Mapping[str, str] = field(default_factory=dict)
+    all_nodes: tuple[Node, ...] = ()
     part_of: SwarmView | None = field(default=None, repr=False, compare=False)
 
     @cached_property
@@ -296,6 +300,15 @@ class SwarmView:
     @cached_property
     def _histories(self) -> dict[str, TaskHistory]:
         return {}
+
+    def no_node_for(self, service: Service) -> NoNode | None:
+        """Return why an update of a service cannot be scheduled; None unless that is certain."""
+        return no_node_for(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
+
+    def is_unplaced(self, service: Service) -> bool:
+        """Return whether a service has no task on a working node, and no node takes one."""
+        no_node = self.no_node_for(service)
+        return no_node is not None and no_node.unplaced
 
     def histories_on(self, secret_id: str) -> Iterator[TaskHistory]:
         """Yield the task history of each service whose Spec refers to a Docker secret."""

@@ -29,6 +29,7 @@ from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import FRAME, fingerprint, frame_of, setup_of, surroundings_of
+from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
 from bridge.model.swarm.view import SwarmView, Unread
@@ -136,6 +137,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
         nodes=surroundings_of(raw_nodes),
         node_names=dict(_parse_each("node", raw_nodes, _node_name)[0]),
+        all_nodes=_all_nodes(raw_nodes),
         unclear=frozenset(after) - {service.id for service in services if service},
     )
     return Seen(view, down, node_ids, after | dict(secret_indexes), nodes_written)
@@ -384,6 +386,11 @@ def _node(raw: Json) -> tuple[str, bool]:
     return _text(raw["ID"]), _text(raw["Status"]["State"]) == "down"
 
 
+def _all_nodes(raws: Iterable[Json]) -> tuple[Node, ...]:
+    nodes, unread = _parse_each("node", raws, Node.read)
+    return () if unread else tuple(sorted(nodes, key=lambda node: node.id))
+
+
 def _node_name(raw: Json) -> tuple[str, str]:
     return _text(raw["ID"]), _text(raw["Description"]["Hostname"])
 
@@ -470,7 +477,14 @@ def _service(raw: Json) -> Service | None:
         forced=_may_be_forced(spec),
         forced_last=_was_just_forced(spec, previous),
         scheduled=labels.get(CRONJOB, "").lower() in _TRUE,
+        constraints=_constraints(spec["TaskTemplate"]),
     )
+
+
+def _constraints(template: Json) -> tuple[str, ...] | None:
+    if FRAME in template and "Placement" not in template:
+        return None  # the guards up to 0.3.0 hide it
+    return tuple(map(_text, (template.get("Placement") or {}).get("Constraints") or ()))
 
 
 def _desired_tasks(raw: Json) -> int:

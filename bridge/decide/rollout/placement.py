@@ -1,0 +1,77 @@
+"""A service whose update cannot be scheduled stays as it is, and holds up no other one (I8)."""
+
+from __future__ import annotations
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+    """Hold a change while no node takes a new task: with stop-first it would cost a running one."""
+    no_node = rollout.context.swarm.no_node_for(rollout.service)
+    if no_node is None:
+        return None
+    if no_node.partly and not _is_routine(binding):
+        return None  # the tasks on the other nodes need it
+    if binding.back and binding.current and not _runs_on(rollout, binding.current):
+        return None  # it takes back an update of which no task runs
+    if no_node.unplaced and (_mends_spec(binding) or _frees_alias(binding)):
+        return None  # there is no task to lose
+    message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
+    return binding.held(Reason.CANNOT_BE_SCHEDULED, message)
+
+
+def _is_routine(binding: Binding) -> bool:
+    return not (binding.back or binding.urgent or binding.damage or binding.has_ended)
+
+
+def _runs_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
+
+
+def _mends_spec(binding: Binding) -> bool:
+    # Each further credential would expire unused too, and leave one more waiting task behind.
+    return binding.lost or (binding.damage is not None and not binding.has_ended)
+
+
+def _frees_alias(binding: Binding) -> bool:
+    """Return whether other services await the switch of an alias, which no spec may name then."""
+    wanted = binding.wanted
+    return binding.on_alias and wanted is not None and bool(wanted.good or wanted.baked_anywhere)
+
+
+def cannot_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a service has had no task on a version, and no node will give it one."""
+    service = rollout.service
+    if rollout.context.swarm.no_node_for(service) is None:
+        return False
+    if version.is_rolling_to(service.id) and not version.is_blocked_for(service.id):
+        return False  # its new task may only be waiting for the old one's port or memory
+    for task in rollout.observed.tasks:
+        has_started = task.prepared or task.ended_by_itself
+        if has_started and version.id in task.secret_ids:
+            return False  # that task gives the verdict
+    return True
+
+
+def report_unplaced(rollout: ServiceRollout) -> None:
+    """Name the cause if a service is down for want of a node, even under an endless update."""
+    service = rollout.service
+    if not rollout.status.lacks_tasks or rollout.status.changes or rollout.updating:
+        return
+    if service.exits or rollout.observed.crashing:
+        return
+    no_node = rollout.context.swarm.no_node_for(service)
+    if no_node is None or not no_node.unplaced:
+        return
+    message = f"it has no task, since Swarm cannot place one ({no_node.why})"
+    for name, condition in rollout.conditions.items():
+        is_blamed = (condition.state, condition.reason) == (
+            State.DEGRADED,
+            Reason.SERVICE_UNHEALTHY,
+        )
+        if is_blamed or condition.reason == Reason.UP_TO_DATE:
+            rollout.report(name, State.DEGRADED, Reason.CANNOT_BE_SCHEDULED, message)

@@ -1,0 +1,89 @@
+"""The nodes of the swarm, and whether they meet a service's placement constraints."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_network
+from typing import Any
+
+_CONSTRAINT = re.compile(r"\s*([\w./-]+)\s*(==|!=)\s*(.*?)\s*")
+_NODE_LABELS, _ENGINE_LABELS = "node.labels.", "engine.labels."
+_UNAVAILABLE = {"pause": "paused", "drain": "drained"}
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Node:
+    """One node of the swarm.
+
+    Attributes:
+        name: Its host name, or else its id.
+        unavailable: ``down``, ``drained`` or ``paused``; None if it takes new tasks.
+        attributes: Its known values for the keys of constraints, such as ``node.role``.
+    """
+
+    id: str
+    name: str
+    unavailable: str | None = None
+    attributes: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, raw: Mapping[str, Any]) -> Node:
+        """Parse a node from the Engine API."""
+        attributes = _attributes(raw)
+        unavailable = _UNAVAILABLE.get((raw.get("Spec") or {}).get("Availability", ""))
+        # Healthy nodes are `unknown` or `disconnected` for a moment after each election.
+        if raw["Status"].get("State") == "down":
+            unavailable = "down"
+        return cls(
+            id=attributes["node.id"],
+            name=attributes.get("node.hostname") or attributes["node.id"],
+            unavailable=unavailable,
+            attributes=attributes,
+        )
+
+    def may_meet(self, constraints: Iterable[str]) -> bool:
+        """Return False only if a constraint is known to exclude this node."""
+        return all(map(self._may_meet, constraints))
+
+    def _may_meet(self, constraint: str) -> bool:
+        match = _CONSTRAINT.fullmatch(constraint)
+        if match is None:
+            return True
+        key, operator, wanted = match.groups()
+        value = self._attribute(key)
+        if value is None:
+            return True  # a newer engine's key, or the address, which the guard hides
+        if key.lower() != "node.ip":
+            return (value.lower() == wanted.lower()) == (operator == "==")
+        try:
+            within = ip_address(value) in ip_network(wanted, strict=False)
+        except ValueError:
+            return False
+        return within == (operator == "==")
+
+    def _attribute(self, key: str) -> str | None:
+        for prefix in (_NODE_LABELS, _ENGINE_LABELS):
+            if key.lower().startswith(prefix):  # only the label's own name is case-sensitive
+                return self.attributes.get(prefix + key[len(prefix) :], "")
+        return self.attributes.get(key.lower())
+
+
+def _attributes(raw: Mapping[str, Any]) -> dict[str, str]:
+    spec = raw.get("Spec") or {}
+    description = raw.get("Description") or {}
+    platform = description.get("Platform") or {}
+    values = {
+        "node.id": raw["ID"],
+        "node.ip": raw["Status"].get("Addr"),
+        "node.hostname": description.get("Hostname"),
+        "node.role": spec.get("Role"),
+        "node.platform.os": platform.get("OS"),
+        "node.platform.arch": platform.get("Architecture"),
+    }
+    engine = description.get("Engine") or {}
+    for prefix, owner in ((_NODE_LABELS, spec), (_ENGINE_LABELS, engine)):
+        labels = owner.get("Labels") or {}
+        values.update((prefix + name, value) for name, value in labels.items())
+    return {key: str(value) for key, value in values.items() if value}
