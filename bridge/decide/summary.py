@@ -9,6 +9,7 @@ from bridge.decide.causes import with_causes, with_stack_files
 from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
 from bridge.decide.credentials.generations import Credentials
 from bridge.decide.decision import NOTHING, Decision
+from bridge.decide.lost_tasks import with_lost_tasks
 from bridge.decide.plain_messages import with_plain_message, with_plain_messages
 from bridge.decide.refusals import refusals, seen_in_vault, show_refusals
 from bridge.decide.rollout.records import changed_at
@@ -64,6 +65,7 @@ def summarise(
     )
     conditions = tuple(map(with_plain_messages, with_stale_deploys(conditions, decision)))
     conditions = tuple(with_stack_files(conditions, decision.notices))
+    conditions = tuple(with_lost_tasks(conditions, context))
     all_notices = (*decision.notices, *changes.values(), *overdue.values())
     conditions = tuple(with_causes(conditions, versions.targets, holds, context, all_notices))
     names = frozenset(secret.name for secret in context.desired.secrets)

@@ -83,6 +83,7 @@ _SERVICE = _OBJECT | {
         "Labels": _with_starters,
         "TaskTemplate": {
             **_whole("RestartPolicy", "ForceUpdate"),
+            "Placement": _whole("Constraints"),
             "ContainerSpec": {"Secrets": True, "Healthcheck": {"Test": _has_test}},
         },
     },

@@ -16,6 +16,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage, is_crashing
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import job_hold
+from bridge.decide.rollout.placement import no_node_hold
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
@@ -130,6 +131,10 @@ def _lease_unconfirmed(_: _Case, binding: Binding) -> Hold | None:
     return replace(hold, service=binding.service.name)
 
 
+def _no_node(case: _Case, binding: Binding) -> Hold | None:
+    return no_node_hold(case.rollout, binding)
+
+
 def _busy(case: _Case, binding: Binding) -> Hold | None:
     """Let somebody else's update, or Swarm's rollback, finish first.
 
@@ -138,6 +143,8 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
     service, rollout = binding.service, case.rollout
     if service.update not in MOVING:
         return None  # not even a paused update holds anything: the next version may be its cure
+    if case.context.swarm.is_unplaced(service):
+        return None  # that update waits for a node, and may never finish
     if rollout.cut_short and binding.on_alias:
         return None  # the deploy's update only undoes the bridge's
     overdue = case.context.now >= rollout.overdue_at
@@ -257,6 +264,8 @@ def _blocked(case: _Case, binding: Binding) -> Hold | None:
     service = binding.service
     if block.again:
         return None  # the retry has begun
+    if case.context.swarm.is_unplaced(service):
+        return None  # ``_no_node`` has let it pass: it starts no task, and so is no retry
     if version.id in service.secret_ids and not _would_queue(case.rollout, binding, block):
         return None  # the service is still on the blocked version, so this change is no retry
     message = f"{block.why}; it is tried again"
@@ -362,6 +371,7 @@ GATES = (
     _paused,
     _would_rerun,
     _lease_unconfirmed,
+    _no_node,
     _busy,
     _failed_elsewhere,
     _suspected_elsewhere,
