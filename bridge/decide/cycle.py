@@ -8,7 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import expiry_alarms
+from bridge.decide.credentials.deadlines import deadlines_of
+from bridge.decide.credentials.expiry import alarms_of
 from bridge.decide.credentials.generations import (
     Credentials,
     generations_by_name,
@@ -81,9 +82,19 @@ def decide_in_steps(desired: Desired | Asked, world: World, memory: Memory, now:
     steps = (credentials.decision, requests.decision, versions.decision, services.decision, upkeep)
     # A stale deploy is recorded before its repair and pruning remove the traces of it.
     decided = total((aliases, stale, *steps, Decision(holds=context.unmet)))
-    decided += expiry_alarms(generations, decided, context)
+    deadlines = deadlines_of(generations, decided, context)
+    decided += alarms_of(deadlines, decided, context)
     return Decided(
-        plan=summarise(decided, versions, services, credentials, context, aliases=aliases),
+        plan=summarise(
+            decided,
+            versions,
+            services,
+            credentials,
+            context,
+            aliases=aliases,
+            generations=generations,
+            deadlines=deadlines,
+        ),
         context=context,
         versions=versions,
         credentials=credentials,

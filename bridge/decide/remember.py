@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, generations_of
+from bridge.decide.credentials.lifetimes import last_known_lives
 from bridge.decide.credentials.stage import lease_ends, vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
@@ -73,6 +74,7 @@ def remember(
         },
         vanished=vanished(context),
         lease_ends=lease_ends(context),
+        lives=last_known_lives(context),
         dates=memory.all_since(events, now),
         met=_undated_first_seen(context),
         trials=trials_of(context),

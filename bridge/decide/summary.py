@@ -7,7 +7,10 @@ from dataclasses import replace
 
 from bridge.decide.causes import with_causes, with_stack_files
 from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
-from bridge.decide.credentials.generations import Credentials
+from bridge.decide.credentials.deadlines import Deadline
+from bridge.decide.credentials.expiry import with_deadlines
+from bridge.decide.credentials.generations import Credentials, Generations, generations_by_name
+from bridge.decide.credentials.stage import Stage
 from bridge.decide.decision import NOTHING, Decision
 from bridge.decide.lost_tasks import with_lost_tasks
 from bridge.decide.plain_messages import with_plain_message, with_plain_messages
@@ -49,8 +52,12 @@ def summarise(
     context: Context,
     *,
     aliases: Decision = NOTHING,
+    generations: Generations | None = None,
+    deadlines: Sequence[Deadline] = (),
 ) -> Plan:
     """Return the plan: the results of all steps, and each secret's condition."""
+    if generations is None:
+        generations = generations_by_name(context)
     wanted = decision.chains
     changes = changed_contents(versions.targets)
     ages = _ages(versions.targets, context)
@@ -58,7 +65,13 @@ def summarise(
     notices = removal_notices(versions.targets) | changes
     notices |= _repeated_losses(decision) | overdue | _refused_requests(decision)
     conditions, holds = _conditions(
-        decision.holds, versions, services, credentials, context, notices=notices
+        decision.holds,
+        versions,
+        services,
+        credentials,
+        context,
+        notices=notices,
+        deadlines=deadlines,
     )
     conditions = tuple(
         _with_age(condition, ages) for condition in _with_aliases(conditions, aliases)
@@ -78,12 +91,12 @@ def summarise(
         wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,
-        doubtful=frozenset(t.secret.name for t in versions.targets if _needs_confirmation(t)),
+        doubtful=_doubtful_names(versions.targets, deadlines),
         refusals=refusals(names, wanted, context),
         verifications=services.verifications,
         seen=seen_in_vault(versions.unlimited, context),
         rollouts=services.rollouts,
-        unconfirmed=_unconfirmed_ids(versions.targets),
+        unconfirmed=_unconfirmed_ids(generations),
     )
 
 
@@ -101,8 +114,22 @@ def _next_wakeup(decision: Decision, ages: Iterable[Age], context: Context) -> f
     return min((at for at in times if at > context.now), default=None)
 
 
-def _unconfirmed_ids(targets: Iterable[Target]) -> frozenset[str]:
-    return frozenset(id_ for target in targets for id_ in (*target.ended, *target.unproven))
+def _unconfirmed_ids(generations: Generations) -> frozenset[str]:
+    """Return the ids of all generations but those that are known to work, whatever their source."""
+    unconfirmed = set()
+    for generation in (g for of_secret in generations.values() for g in of_secret):
+        version = generation.mirror
+        if not (version.leased or version.identity.source.leased):
+            continue  # a plain value, from before the secret was leased
+        if generation.stage != Stage.ALIVE or generation.rejected or generation.ready_at:
+            unconfirmed.add(version.id)
+    return frozenset(unconfirmed)
+
+
+def _doubtful_names(targets: Iterable[Target], deadlines: Iterable[Deadline]) -> frozenset[str]:
+    names = {target.secret.name for target in targets if _needs_confirmation(target)}
+    names.update(d.secret for d in deadlines if d.generation.stage == Stage.DOUBTFUL)
+    return frozenset(names)
 
 
 def _with_aliases(conditions: Iterable[Condition], aliases: Decision) -> Iterator[Condition]:
@@ -159,6 +186,7 @@ def _conditions(
     context: Context,
     *,
     notices: Mapping[str, Hold],
+    deadlines: Sequence[Deadline],
 ) -> tuple[tuple[Condition, ...], tuple[Hold, ...]]:
     """Return each secret's condition, and the holds including those stored in the swarm.
 
@@ -182,24 +210,10 @@ def _conditions(
     ]
     inferred = context.vault.inferred
     conditions, refusal_holds = show_refusals(conditions, holds, context.swarm, inferred=inferred)
-    conditions = _with_alarms(conditions, holds)
+    conditions = list(with_deadlines(conditions, deadlines, holds, context))
     standing = with_standing(conditions, context.swarm, context.instance, services.rollouts)
     paused = _masked_pauses(conditions, holds, context)
     return tuple(standing), (*holds, *refusal_holds, *paused, *_holds_on_all(context))
-
-
-def _with_alarms(conditions: Iterable[Condition], holds: Iterable[Hold]) -> list[Condition]:
-    """Report an expiring credential before any other hold; only a failure is worse."""
-    reason = Reason.LEASE_ENDING
-    alarms = {hold.secret: hold.message for hold in holds if hold.reason == reason}
-    result = []
-    for condition in conditions:
-        if condition.name in alarms and condition.state != State.DEGRADED:
-            message = alarms[condition.name]
-            result.append(replace(condition, state=State.HELD, reason=reason, message=message))
-        else:
-            result.append(condition)
-    return result
 
 
 def _masked_pauses(

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from bridge import __version__
 from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
 from bridge.decide.remember import remember
 from bridge.decide.resolve import resolve
@@ -176,9 +177,13 @@ def _for_configuration(
 ) -> Snapshot | None:
     """Return the part of a snapshot that the configuration needs, including paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
-    sources = resolve(desired, World(snapshot.view, swarm)).desired.sources
+    desired = resolve(desired, World(snapshot.view, swarm)).desired
+    roles = former_roles(desired, swarm, settings.namespace)
+    sources = desired.sources + roles
     completed = _with_missing_sources(snapshot, sources, settings, read_vault)
-    return completed and replace(completed, view=_restricted_to(completed.view, sources))
+    if completed is None:
+        return None
+    return replace(completed, view=_restricted_to(completed.view, sources).with_former_roles(roles))
 
 
 def _with_missing_sources(

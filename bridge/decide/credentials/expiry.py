@@ -1,138 +1,217 @@
 """Raise an alarm for services that will still use a credential when it expires.
 
-The more certain that is, the earlier the alarm (``LeaseEnding``) comes.
+The more certain that is, the earlier the alarm (``LeaseEnding``) comes. Every output takes it from
+the holds and conditions that are made here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.due import standby_of
-from bridge.decide.credentials.stage import Generation, Stage, forced_from
-from bridge.decide.decision import NOTHING, Decision, total
-from bridge.model.advice.step import (
-    Step,
-    Steps,
-)
+from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Deadline, deadlines_of
+from bridge.decide.credentials.stage import Generation, Stage
+from bridge.decide.decision import Decision, total
+from bridge.model.advice.step import OwnSteps
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import RollService
-from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Expiry, Owner, Reason
+from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition
+from bridge.model.reasons import VAULT_AWAY, Reason, State
+from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
 from bridge.model.versions.source import Ending
 
-_EXPIRED = frozenset((Stage.VANISHED, Stage.RETIRING, Stage.ENDED))
+IN_DANGER = 1 / 3
+"""Remaining share of a lease's TTL below which it is in danger. Renewal is due at two thirds."""
+
 _ALARMS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
-
-
-@dataclass(frozen=True, slots=True)
-class _Cause:
-    """Why a service cannot escape an expiry without an operator."""
-
-    text: str
-    reason: Reason | None
-    steps: Steps = ()
+_AT_ONCE = -inf
+_NEVER = inf
+_MOST_NAMED = 5
+_HOUR = 3600.0
 
 
 def expiry_alarms(
     generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
 ) -> Decision:
     """Return an alarm for each service that the cycle's other decisions leave in danger."""
-    if not generations:
-        return NOTHING
+    return alarms_of(deadlines_of(generations, decided, context), decided, context)
+
+
+def alarms_of(deadlines: Sequence[Deadline], decided: Decision, context: Context) -> Decision:
+    """Return the alarms that are on, and the times of the later ones."""
+    if not deadlines:
+        return Decision()
     alarmed = {hold.secret for hold in decided.holds if hold.reason in _ALARMS}
-    causes = _blocking_holds(decided.holds)
-    rules_by_name = {secret.name: secret.lease for secret in context.desired.secrets}
-    moving = _moving_services(decided)
-    alarms: list[Decision] = []
-    for name, of_secret in generations.items():
-        if name in alarmed:
-            continue  # the secret as a whole has an alarm already
-        rules = rules_by_name.get(name, LeaseRules())
-        for generation in of_secret:
-            for service in context.swarm.services_by_secret.get(generation.mirror.id, ()):
-                if (name, service.id) in moving:
-                    continue  # it leaves the credential in this cycle
-                alarms.append(_alarm(generation, service.name, causes, rules, context).about(name))
-    return total(alarms)
-
-
-def _moving_services(decided: Decision) -> set[tuple[str, str]]:
-    """Return the secret's name and the service's id for each swap of this cycle."""
-    moving: set[tuple[str, str]] = set()
-    for chain in decided.chains:
-        action = chain[-1]
-        if isinstance(action, RollService):
-            moving.update((swap.secret, action.service_id) for swap in action.swaps)
-    return moving
-
-
-def _blocking_holds(holds: Iterable[Hold]) -> dict[tuple[str, str], _Cause]:
-    """Return the holds that neither time nor an expiry lifts, by secret and service."""
-    return {
-        (hold.secret, hold.service): _Cause(
-            f"{hold.reason}: {hold.message}", hold.cause or hold.reason
-        )
-        for hold in holds
-        if not hold.waits and hold.reason.expiry == Expiry.STAYS
-    }
-
-
-def _alarm(
-    generation: Generation,
-    service: str,
-    causes: Mapping[tuple[str, str], _Cause],
-    rules: LeaseRules,
-    context: Context,
-) -> Decision:
-    version = generation.mirror
-    cause = _why_stuck(generation, service, causes, context)
-    forced_at = forced_from(generation, context.rollout.timeout)
-    if cause and version.leased and generation.stage in _EXPIRED:
-        expiry_text = "is no longer valid"  # whatever its expiry would have been
-        alarm_at = context.now
-    elif forced_at and generation.hard_end and generation.lease:
-        expiry = generation.hard_end
-        expiry_text = f"{'expires' if context.now < expiry else 'expired'} at {timestamp(expiry)}"
-        if cause:
-            # Only an operator can free the service: warn once half of `rotate_before` is left.
-            lifetime = expiry - generation.lease.started
-            alarm_at = min(forced_at, expiry - rules.rotate_before * lifetime / 2)
-        else:
-            # The forced rollout may still succeed: give it half of its time.
-            alarm_at = (forced_at + expiry) / 2
-    else:
-        return NOTHING
-    if context.now < alarm_at:
-        return Decision(wake=(alarm_at,))
-    message = f"the credential of {version.docker_name} {expiry_text}, and {service} still has it"
-    if cause:
-        message += f"; {cause.text}"
-    alarm = Hold(
-        secret=version.secret,
-        reason=Reason.LEASE_ENDING,
-        message=message,
-        service=service,
-        cause=cause.reason if cause else None,
-        steps=cause.steps if cause else (),
+    rules = {secret.name: secret.lease for secret in context.desired.secrets}
+    decisions = []
+    alike_groups = grouped(
+        ((d.generation.mirror.id, d.obstacle, d.is_leaving), d) for d in deadlines
     )
-    return Decision(holds=(alarm,))
+    for alike in alike_groups.values():
+        name = alike[0].secret
+        alarm_at = _alarm_time(alike[0], rules.get(name, LeaseRules()), context.rollout.timeout)
+        # The secret as a whole may have an alarm already.
+        if alarm_at <= context.now and name not in alarmed:
+            decisions.append(Decision(holds=tuple(_alarms(alike, context))))
+        times = [alarm_at]
+        ends = alike[0].lifetime.ends
+        if ends and (alike[0].obstacle or alarm_at <= context.now):
+            times += (ends - _HOUR, ends)  # the text changes
+        wake = tuple(at for at in times if context.now < at < _NEVER)
+        decisions.append(Decision(wake=wake).about(name))
+    return total(decisions)
 
 
-def _why_stuck(
-    generation: Generation, service: str, causes: Mapping[tuple[str, str], _Cause], context: Context
-) -> _Cause | None:
-    """Return why a service cannot escape an expiry without an operator; None if it can."""
-    standby = standby_of(generation, context)
-    if standby and standby.collides:
-        text = f"Vault rotates {standby.role} at the same time"
-        step = Step("give both roles a long `rotation_period`", by=Owner.VAULT)
-        return _Cause(text, None, (step,))
-    if generation.final:  # no successor would last longer
-        is_certificate = generation.mirror.identity.source.ending == Ending.EXPIRY
-        return _Cause(generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None)
-    # What keeps a successor from being issued lies behind any hold of the service.
-    name = generation.mirror.secret
-    return causes.get((name, "")) or causes.get((name, service))
+def _alarm_time(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
+    lifetime, obstacle = deadline.lifetime, deadline.obstacle
+    source = deadline.generation.mirror.identity.source
+    if deadline.is_leaving:
+        return _NEVER
+    if obstacle == ENTRY_REMOVED or (obstacle and lifetime.is_over):
+        return _AT_ONCE
+    if lifetime.ends is None:
+        # It may end at any moment, unless it is being renewed.
+        is_pending = lifetime.failure is None or lifetime.failure.reason == Reason.LOOKING_AGAIN
+        return _AT_ONCE if obstacle and not is_pending else _NEVER
+
+    time_for_rollouts = min(2 * timeout, lifetime.length / 2)
+    if obstacle is None and source.is_renewed_by_vault:
+        return _NEVER  # a single static role gets its next password only when this one ends
+    if obstacle is None:
+        notice = time_for_rollouts / 2  # the forced rollout may still succeed
+    elif lifetime.failure and source.has_lease:
+        notice = lifetime.length * IN_DANGER  # a short outage wakes nobody
+    elif obstacle == NO_SUCCESSOR or source.is_renewed_by_vault:
+        notice = time_for_rollouts  # the successor comes from outside, and may come late
+    else:
+        notice = max(time_for_rollouts, rules.rotate_before * lifetime.length / 2)
+    return lifetime.ends - notice
+
+
+def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
+    """Yield an alarm for each holder of one credential, with a message that names them all."""
+    first = alike[0]
+    obstacle, failure = first.obstacle, first.lifetime.failure
+    names = [deadline.service or "its alias" for deadline in alike]
+    holders = ", ".join(names[:_MOST_NAMED])
+    if names[_MOST_NAMED:]:
+        holders += f" and {len(names) - _MOST_NAMED} more"
+    message = (
+        f"the credential of {first.generation.mirror.docker_name} {_expiry_text(first, context)},"
+        f" and {holders} still {'have' if names[1:] else 'has'} it"
+    )
+    if obstacle:
+        message += f"; {obstacle.text}"
+    if failure and obstacle == ENTRY_REMOVED:
+        message += f"; {failure.reason}: {failure.message}"
+    for deadline in alike:
+        yield Hold(
+            secret=first.secret,
+            reason=Reason.LEASE_ENDING,
+            message=message,
+            service=deadline.service,
+            cause=obstacle.reason if obstacle else None,
+            steps=obstacle.steps if obstacle else (),
+        )
+
+
+def _expiry_text(deadline: Deadline, context: Context) -> str:
+    lifetime, ends = deadline.lifetime, _shown_end(deadline, context)
+    if ends is not None and ends <= context.now:
+        return f"{'expired' if lifetime.is_over else 'was due to expire'} at {timestamp(ends)}"
+    if lifetime.is_over:
+        return "is no longer valid"
+    if deadline.generation.stage == Stage.DOUBTFUL:
+        return "was not found in Vault"
+    if ends is not None:
+        return f"expires at {timestamp(ends)}"
+    if lifetime.failure:
+        return "may expire at any moment (the bridge cannot look up when)"
+    if context.vault.inferred:
+        return "will expire (`status --vault` says when)"
+    return "expires at its maximum TTL (the bridge cannot look up when)"
+
+
+def _shown_end(deadline: Deadline, context: Context) -> float | None:
+    """Return the end of a credential, in a form that does not change with each lookup."""
+    ends = deadline.lifetime.ends
+    is_exact = deadline.generation.mirror.identity.source.ending == Ending.EXPIRY
+    if ends is None or is_exact or ends <= context.now + _HOUR:
+        return ends
+    return ends // 60 * 60  # it may be shown for weeks, and each new text is written to Vault
+
+
+# --- Conditions -----------------------------------------------------------------------------------
+
+
+def with_deadlines(
+    conditions: Iterable[Condition],
+    deadlines: Iterable[Deadline],
+    holds: Iterable[Hold],
+    context: Context,
+) -> Iterator[Condition]:
+    """Yield the conditions with their alarm, their deadline, and whether a credential is lost."""
+    by_secret = grouped((deadline.secret, deadline) for deadline in deadlines)
+    alarms = [hold for hold in holds if hold.reason == Reason.LEASE_ENDING]
+    alarm_by_secret = {alarm.secret: alarm for alarm in alarms}
+    outages = {alarm.service: alarm.cause for alarm in alarms if alarm.cause in VAULT_AWAY}
+    for condition in conditions:
+        result = condition
+        if own := by_secret.get(condition.name):
+            result = _with_times(result, own, context)
+        if alarm := alarm_by_secret.get(condition.name):
+            result = _with_alarm(result, alarm)
+        elif outages:
+            result = _with_outage(result, outages)
+        yield result
+
+
+def _with_outage(condition: Condition, outages: Mapping[str, Reason | None]) -> Condition:
+    """Name Vault's outage as the cause, if it may have cost a failing service another secret."""
+    for service in condition.services:
+        if service.state == State.DEGRADED and service.name in outages:
+            return replace(condition, cause=outages[service.name])
+    return condition
+
+
+def _with_times(condition: Condition, own: Sequence[Deadline], context: Context) -> Condition:
+    lost = any(deadline.service and deadline.lifetime.is_over for deadline in own)
+    is_removed = condition.name in context.unmapped
+    # An entry that is only renamed has no deadline.
+    staying = (d for d in own if not d.is_leaving and (d.obstacle or not is_removed))
+    first_end = min(filter(None, (_shown_end(d, context) for d in staying)), default=None)
+    leases = condition.leases
+    if is_removed:
+        by_number = {d.generation.mirror.identity.version: d for d in own}
+        leases = tuple(_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
+    return replace(condition, lost=lost, deadline=None if lost else first_end, leases=leases)
+
+
+def _of_removed_entry(lease: LeaseCondition, deadline: Deadline | None) -> LeaseCondition:
+    """Return a lease with its true end, and without a next step that will never come."""
+    if deadline is None or deadline.obstacle != ENTRY_REMOVED:
+        return lease
+    lifetime = deadline.lifetime
+    if lease.static:
+        lease = replace(lease, lease_ends=lifetime.ends)
+    if lease.static or lifetime.is_over:
+        lease = replace(lease, next="nothing replaces it", next_at=None)
+    return lease if lifetime.failure else replace(lease, hard_end=lifetime.ends)
+
+
+def _with_alarm(condition: Condition, alarm: Hold) -> Condition:
+    """Report an expiring credential before any other hold; only a failure is worse."""
+    if alarm.cause == Reason.UNMAPPED:
+        steps = OwnSteps(Reason.UNMAPPED, "", alarm.steps)
+        condition = replace(condition, cause=Reason.UNMAPPED, own_steps=(steps,))
+    if alarm.cause in VAULT_AWAY:
+        is_guess = condition.deadline is None and not condition.lost
+        if is_guess and condition.reason in VAULT_AWAY:
+            return condition  # only the outage is certain
+        # Tasks may fail for that very reason, and nothing else helps until Vault is back.
+        condition = replace(condition, cause=alarm.cause)
+    elif condition.state == State.DEGRADED:
+        return condition
+    return replace(condition, state=State.HELD, reason=alarm.reason, message=alarm.message)

@@ -184,7 +184,7 @@ def _with_limits(generation: Generation, context: Context) -> Generation:
     if backoff and not backoff.passes:
         generation = replace(generation, trouble=backoff.message)
     source = version.lease_role
-    role = context.vault.paths.get(source) if source else None
+    role = context.vault.role(source) if source else None
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
     generation = replace(

@@ -61,6 +61,8 @@ def changed_inputs(before: Context, after: Context) -> Iterator[Key]:
 def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
     yield from changed_keys(before.vault.generations, after.vault.generations)
     yield from changed_keys(before.world.refused_logins, after.world.refused_logins)
+    if before.vault.former_roles != after.vault.former_roles:
+        yield from (version.id for version in after.mirrors if version.leased)
     sources = changed_keys(before.vault.paths, after.vault.paths)
     if not sources:
         return
@@ -85,4 +87,5 @@ def _changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
     yield from map(secret_key, changed_keys(former.second_looks, memory.second_looks))
     yield from changed_keys(former.vanished, memory.vanished)
     yield from changed_keys(former.lease_ends, memory.lease_ends)
+    yield from changed_keys(former.lives, memory.lives)
     yield from map(docker_name_key, former.values ^ memory.values)

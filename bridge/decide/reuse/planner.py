@@ -348,6 +348,7 @@ def _with_others(part: Memory, before: Memory, group: Group) -> Memory:
         seen=_replaced(before.seen, group.secrets, part.seen),
         watches=_replaced(before.watches, ids, part.watches),
         lease_ends=_replaced(before.lease_ends, ids, part.lease_ends),
+        lives=_replaced(before.lives, ids, part.lives),
         dates=_replaced(before.dates, pairs_of_group(before.dates), part.dates),
         met=_replaced(before.met, pairs_of_group(before.met), part.met),
         trials=_replaced(before.trials, pairs_of_group(before.trials), part.trials),

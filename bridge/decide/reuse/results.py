@@ -172,8 +172,9 @@ def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
             results[_secret_of(chain)].creations += (chain,)
         elif may_be_postponed(chain):
             results[_secret_of(chain)].postponed += (chain,)
-    for target in decided.versions.targets:
-        results[target.secret.name].unconfirmed = target.ended
+    for version in decided.context.mirrors:
+        if version.id in plan.unconfirmed:
+            results[version.secret].unconfirmed |= {version.id}
     return results
 
 

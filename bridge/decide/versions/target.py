@@ -58,6 +58,8 @@ class Target:
         outlived: The versions that a restore of Vault lost, and that have no label for it yet.
         failing: A generation to quarantine now, so that its static role becomes free.
         ended: Ids of the generations that no further service may get.
+        lapsed: Ids of the generations past their last known expiry, which Vault has yet to confirm.
+            They only excuse failing tasks.
         unproven: The holds of generations that no service may get yet, by id.
         urgent: The reasons why services must leave generations now, by id.
         create: The action that creates the next version; None if none is due.
@@ -78,6 +80,7 @@ class Target:
     outlived: tuple[SecretVersion, ...] = ()
     failing: SecretVersion | None = None
     ended: frozenset[str] = frozenset()
+    lapsed: frozenset[str] = frozenset()
     unproven: Mapping[str, Hold] = field(default_factory=dict)
     urgent: Mapping[str, str] = field(default_factory=dict)
     create: CreateSecret | MintGeneration | None = None

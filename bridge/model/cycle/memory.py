@@ -15,6 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.verdicts import Verdict
+from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Identity
 
 
@@ -157,6 +158,7 @@ class Memory:
             Docker secret, or a task on a lost node, the date is 0.
         trials: Trial times of versions that are not yet good, by service id and version id.
         values: Names of the generations whose value this process keeps for an alias.
+        lives: The last known life of each lease and static password, by Docker secret id.
     """
 
     seen: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)
@@ -171,6 +173,7 @@ class Memory:
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
     trials: Mapping[tuple[str, str], Trial] = field(default_factory=dict)
     values: frozenset[str] = frozenset()
+    lives: Mapping[str, Life] = field(default_factory=dict)
 
     def since(self, owner: str, date: float, now: float) -> float:
         """Return the time of a dated event on this process's clock.
@@ -214,6 +217,7 @@ class Memory:
             met=_shifted(self.met, by),
             trials=_shifted_records(self.trials, by),
             values=self.values,
+            lives={key: life.moved(by) for key, life in self.lives.items()},
         )
 
 

@@ -83,15 +83,16 @@ def write_view(view: VaultView) -> Json:
 def write_memory(memory: Memory) -> Json:
     """Return the parts of the memory that a local command needs, as JSON values.
 
-    These are the vanished leases, the backoffs with their retry times, and the names of the
-    generations kept for aliases. Without them, a command would doubt what the bridge has confirmed,
-    and announce actions that have already failed.
+    These are the vanished leases, the backoffs with their retry times, the names of the generations
+    kept for aliases, and the last known expiries. Without them, a command would doubt what the
+    bridge has confirmed, and announce actions that have already failed.
     """
     backoffs = {key: _field_values(backoff) for key, backoff in memory.backoffs.items()}
     return {
         "vanished": dict(memory.vanished),
         "backoffs": backoffs,
         "values": sorted(memory.values),
+        "lives": {key: _write_value(life) for key, life in memory.lives.items()},
     }
 
 
@@ -100,7 +101,9 @@ def read_memory(raw: Mapping[str, Any]) -> Memory:
     backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
     vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
     values = frozenset(map(str, raw.get("values", ())))
-    return Memory(vanished=vanished, backoffs=backoffs, values=values)
+    fates = {str(key): _read_fate(life) for key, life in raw.get("lives", {}).items()}
+    lives = {key: fate for key, fate in fates.items() if isinstance(fate, Life)}
+    return Memory(vanished=vanished, backoffs=backoffs, values=values, lives=lives)
 
 
 def read_view(raw: Mapping[str, Any]) -> VaultView:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView
@@ -73,6 +73,8 @@ class VaultView:
             be able to use it.
         triggered: The ``created_time`` of the newest ``poll.trigger`` version that this cycle
             answers: the paths that it names, their leases and the swarm were all read after it.
+        former_roles: The roles that have left the configuration while their credentials are in use.
+            They only date those credentials, and justify no rotation of a static role.
     """
 
     as_of: float
@@ -84,6 +86,19 @@ class VaultView:
     unmet: Seen = field(default_factory=dict)
     unusable: Seen = field(default_factory=dict)
     triggered: str = ""
+    former_roles: Mapping[Source, Document | Unreadable] = field(default_factory=dict)
+
+    def with_former_roles(self, roles: Collection[Source]) -> VaultView:
+        """Return the view with these roles moved from ``paths`` to ``former_roles``."""
+        if not roles:
+            return self
+        former = {role: self.at(role) for role in roles}
+        paths = {source: answer for source, answer in self.paths.items() if source not in former}
+        return replace(self, paths=paths, former_roles=former)
+
+    def role(self, source: Source) -> Document | Unreadable | None:
+        """Return the result for a role, configured or not; None if it is not watched."""
+        return self.paths.get(source) or self.former_roles.get(source)
 
     def at(self, source: Source) -> Document | Unreadable:
         """Return the result for a path or role; ``NOT_YET`` if it was never queried."""

@@ -57,7 +57,7 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
     plan, world = report.plan, report.world
     if plan is None or world is None:
         return
-    unmapped = sum(c.reason in NOT_CONFIGURED for c in plan.conditions)
+    unmapped = sum(not NOT_CONFIGURED.isdisjoint((c.reason, c.cause)) for c in plan.conditions)
     conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
     yield gauge(names.UNMAPPED, ((), unmapped))
     audit = world.swarm.audit

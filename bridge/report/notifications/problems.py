@@ -16,15 +16,11 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import GONE_FROM_VAULT, VAULT_AWAY, Family, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
-from bridge.model.versions.documents import Life
 from bridge.report.outage import describe_outage
 from bridge.report.status.table import first_end
 
 SWARM_AWAY = "SwarmUnreachable"
 """The cause if cycles fail because the swarm gives no usable answer."""
-
-IN_DANGER = 1 / 3
-"""Remaining share of a lease below which it is in danger. Renewal is due at two thirds."""
 
 NEAR = 3600.0
 """Seconds before its deadline from which an outage of the swarm endangers leases."""
@@ -136,6 +132,7 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
 
     After a cycle that failed, only that failure is known.
     """
+    del instance
     if report.outage:
         return _outage_problems(report.outage, report.trouble, report.at)
     if report.plan is None or report.world is None:
@@ -145,8 +142,6 @@ def troubles_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     for condition in report.plan.conditions:
         problems.update(_service_problems(condition))
         problems.update(_overdue_problems(condition))
-        if condition.leases:
-            problems.update(_lease_problems(condition.name, report.world, instance, report.at))
     for problem, description in _hold_problems(report.plan, problems):
         problems.setdefault(problem, description)
     problems.update(_stale_deploy_problems(report.plan))  # last, so that a warning hides no hold
@@ -199,6 +194,8 @@ def _service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
 
 def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
     """Return whether a hold is a failed roll, or follows from one on another service."""
+    if hold.reason == Reason.LEASE_ENDING:
+        return False  # the failure does not name the deadline
     if hold.reason == Reason.FAILED_ELSEWHERE:
         return any(secret == hold.secret for secret, _ in failing)
     return bool(hold.service) and (hold.secret, hold.service) in failing
@@ -210,21 +207,6 @@ def _hold_problem(hold: Hold, *, many: bool) -> Problem:
         event = Topic.FAILED  # its team believes that the release is live
     cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
     return Problem(Place(event, hold.secret, hold.service), cause)
-
-
-def _lease_problems(
-    name: str, world: World, instance: str, now: float
-) -> Iterator[tuple[Problem, str]]:
-    """Yield the leases in use that nobody has renewed in time."""
-    for version in world.swarm.mirrors_of(instance, name):
-        view = world.vault.generations.get(version.id)
-        lease = view.lease if view else None
-        if version.id not in world.swarm.live_ids or not isinstance(lease, Life):
-            continue
-        is_retired = version.leased is None or version.leased.over
-        if not is_retired and lease.ends - now < lease.granted * IN_DANGER:
-            description = f"the lease of v{version.identity.version}, which tasks use, expires soon"
-            yield Problem(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_ENDING), description
 
 
 def happenings_of(report: CycleReport, instance: str) -> tuple[Happening, ...]:

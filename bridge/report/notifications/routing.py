@@ -8,7 +8,7 @@
   ``held_after``. The previous leader has usually reported them, and a bridge that restarts
   repeatedly must not report them each time. If they are resolved earlier, they are presumed
   reported and *recovered* follows, since an alert may be open. An inherited hold is not presumed
-  reported, since it may never have been due.
+  reported, since it may never have been due. An expiring credential never waits.
 - *Recovered* follows a reported problem once it is resolved and its secret is not rolling. If the
   cause persists elsewhere, it waits for ``min_interval``, so that one message covers many. If the
   cause is a whole server, it waits until the server is back for all secrets.
@@ -25,6 +25,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from bridge.model.configuration.notification import Message, Receiver, Topic
+from bridge.model.reasons import Reason
 from bridge.model.swarm.view import grouped
 from bridge.report.notifications.messages import happened, recovered, troubled
 from bridge.report.notifications.problems import (
@@ -194,6 +195,8 @@ def _notify_problems(
 
 
 def _is_due(receiver: Receiver, state: ReceiverState, problem: Problem, at: float) -> bool:
+    if problem.cause == Reason.LEASE_ENDING:
+        return True  # a deploy may have caused it, or the previous leader never saw it
     waits = problem.place.event == Topic.HELD or problem in state.old
     return at - state.since[problem] >= (receiver.held_after if waits else 0.0)
 

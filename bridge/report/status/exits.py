@@ -23,6 +23,8 @@ def exit_code(plan: Plan | Forecast) -> Exit:
 def _failures(plan: Plan) -> Iterator[Reason]:
     """Yield why services fail; one whose rollback is due is only ``Rolling`` by its state."""
     for condition in plan.conditions:
+        if condition.lost:
+            yield Reason.CREDENTIAL_ENDED  # logins fail until the replacement has arrived
         if condition.state == State.DEGRADED:
             yield condition.reason  # its service may have been removed
         for service in condition.services:

@@ -8,22 +8,26 @@ from typing import Any
 
 import pytest
 
+from bridge.decide.cycle import decide
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
-from bridge.model.cycle.memory import Outcome, Result
+from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Unknown
 from bridge.model.versions.labels import GOOD
 from bridge.report.notifications.problems import facts_of
 from bridge.report.notifications.routing import KNOWS_NOTHING, messages_of
 from tests.support.builders import (
     NOW,
     ROLE,
+    desired_of,
     document,
     generation_secret,
+    leased,
     leased_world,
     life,
     minted,
@@ -358,18 +362,23 @@ def test_a_lease_in_use_that_nobody_renews_is_in_danger() -> None:
     """The message comes long before the expiry, and has neither lease id nor accessor."""
     watched = Watched()
     secret, api = generation_secret(1), service_of("api", "db_v1")
-    lease = LeaseCondition(
-        version=1, lease_ends=NOW + 100, custody_ends=None, hard_end=None, next=""
-    )
-    plan = replace(held(Reason.VAULT_UNREACHABLE, "db"), conditions=(condition(leases=(lease,)),))
+    sealed = Unknown(Reason.VAULT_UNREACHABLE, "Vault is sealed")
+    world = leased_world([secret], [api], {"db_v1": seen(sealed, sealed)})
     for left, count in ((300.0, 0), (199.0, 1), (100.0, 0)):
-        views = {"db_v1": seen(life(age=600.0 - left, left=left))}
-        messages = watched.after(0, plan, world=leased_world([secret], [api], views))
+        memory = Memory(lives={secret.id: life(age=600.0 - left, left=left)})
+        plan = decide(desired_of(secrets=[leased("api")]), world, memory, NOW)
+        messages = watched.after(0, plan, world=world)
         assert len(messages) == count
         for message in messages:
             assert titles([message]) == ["Lease in danger: db (LeaseEnding)"]
             assert "accessor-" not in repr(message)
             assert ROLE.lease_prefix not in repr(message)
+
+
+def test_an_inherited_expiry_does_not_wait_for_held_after() -> None:
+    watched, plan = Watched(begun=False), held(Reason.LEASE_ENDING, "db")
+    messages = watched.after(0, plan) + watched.after(1, plan)
+    assert titles(messages) == ["Lease in danger: db (LeaseEnding)"]
 
 
 def test_vanished_lease_notifies() -> None:

@@ -1,0 +1,251 @@
+"""List each credential in use, with when it ends and whether anything will replace it.
+
+The list starts from what specs, tasks and aliases hold, so it depends neither on the configuration
+nor on an answer from Vault. A replacement counts as coming only if that is known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from bridge.decide.context import STATE_IS_LOST, Context
+from bridge.decide.credentials.due import standby_of
+from bridge.decide.credentials.lifetimes import Lifetime, lifetime_of
+from bridge.decide.credentials.stage import Generation
+from bridge.decide.decision import Decision
+from bridge.decide.services.files import files_of
+from bridge.model.advice.step import Command, Step, Steps
+from bridge.model.cycle.actions import CreateSecret, MintGeneration, RollService
+from bridge.model.reasons import Expiry, Owner, Reason
+from bridge.model.stored.requests import pause_of
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.versions.source import Ending
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """Why no replacement is known to be coming.
+
+    Attributes:
+        reason: The reason from which the next steps follow; None for those of ``LeaseEnding``.
+        steps: The next steps, where the usual ones do not fit.
+    """
+
+    text: str
+    reason: Reason | None = None
+    steps: Steps = ()
+
+
+ENTRY_REMOVED = Obstacle(
+    "nothing will replace it, since the secret is no longer in the configuration",
+    Reason.UNMAPPED,
+    (
+        Step("configure it again"),
+        Step("deploy these services without it, and remove it", Command("forget")),
+    ),
+)
+NO_SUCCESSOR = Obstacle("no replacement is on its way")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Deadline:
+    """One credential in one service, or in an alias.
+
+    Attributes:
+        service: The service's name; empty if only an alias has the credential.
+        obstacle: None if the replacement is known to be coming.
+        is_leaving: Whether the update that replaces it has begun.
+    """
+
+    generation: Generation
+    service: str
+    lifetime: Lifetime
+    obstacle: Obstacle | None
+    is_leaving: bool = False
+
+    @property
+    def secret(self) -> str:
+        """The name of its secret."""
+        return self.generation.mirror.secret
+
+
+def deadlines_of(
+    generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
+) -> list[Deadline]:
+    """Return a deadline for each holder of each leased credential and certificate.
+
+    Args:
+        decided: The cycle's other decisions.
+    """
+    if not generations:
+        return []
+    prospects = _Prospects(generations, decided, context)
+    deadlines = []
+    for generation in (g for of_secret in generations.values() for g in of_secret):
+        for service in _holders(generation.mirror, context):
+            lifetime = lifetime_of(generation, context)
+            is_leaving = prospects.is_leaving(generation.mirror, service)
+            obstacle = None if is_leaving else prospects.obstacle(generation, lifetime, service)
+            deadline = Deadline(
+                generation=generation,
+                service=service.name if service else "",
+                lifetime=lifetime,
+                obstacle=obstacle,
+                is_leaving=is_leaving,
+            )
+            deadlines.append(deadline)
+    return deadlines
+
+
+def _holders(version: SecretVersion, context: Context) -> Iterator[Service | None]:
+    """Yield the services whose spec or tasks have a credential; None if only an alias has it."""
+    if version.leased is None:
+        return  # a plain value, from before the secret was leased
+    swarm = context.swarm
+    services = {service.name: service for service in swarm.services_by_secret.get(version.id, ())}
+    for task in swarm.tasks_by_secret.get(version.id, ()):
+        service = swarm.service_by_id.get(task.service_id)
+        if service and task.live and not (task.ending or task.lost):
+            services[service.name] = service
+    yield from (services[name] for name in sorted(services))
+    # The alias of a removed entry is a leftover once no service names it.
+    if not services and version.id in swarm.aliased_ids and version.secret not in context.unmapped:
+        yield None
+
+
+class _Prospects:
+    """What a cycle's decisions mean for the replacement of each credential."""
+
+    def __init__(
+        self, generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
+    ) -> None:
+        self._context = context
+        self._generations = generations
+        self._secrets = {secret.name: secret for secret in context.desired.secrets}
+        self._new_names = _new_names(context)
+        self._swaps: set[tuple[str, str]] = set()
+        self._creating: set[str] = set()
+        for action in (action for chain in decided.chains for action in chain):
+            if isinstance(action, RollService):
+                self._swaps.update((swap.secret, action.service_id) for swap in action.swaps)
+            elif isinstance(action, CreateSecret | MintGeneration):
+                self._creating.add(action.secret)
+        self._waiting: set[tuple[str, str]] = set()
+        self._held: dict[tuple[str, str], Obstacle] = {}
+        for hold in decided.holds:
+            if hold.waits:
+                self._waiting.add((hold.secret, hold.service))
+            elif hold.reason.expiry == Expiry.STAYS:
+                text = f"{hold.reason}: {hold.message}"
+                self._held[hold.secret, hold.service] = Obstacle(text, hold.cause or hold.reason)
+
+    def is_leaving(self, version: SecretVersion, service: Service | None) -> bool:
+        """Return whether an update takes a version from a service, and nothing holds it up."""
+        if service is None:
+            return False
+        name = self._name_for(version, service)
+        if (name, service.name) in self._held:
+            return False
+        if (name, service.id) in self._swaps:
+            return True
+        is_rolling = bool(self._context.swarm.rolling_to(version.instance, service.id))
+        return is_rolling and version.id not in service.secret_ids
+
+    def obstacle(
+        self, generation: Generation, lifetime: Lifetime, service: Service | None
+    ) -> Obstacle | None:
+        """Return the first thing that a replacement needs and lacks; None if it lacks nothing."""
+        version = generation.mirror
+        name = self._name_for(version, service)
+        holder = service.name if service else ""
+        # A spec that has moved on needs only its update to finish.
+        if service and version.id not in service.secret_ids:
+            return self._held.get((name, holder), Obstacle("its update has not replaced all tasks"))
+        if name not in self._secrets:
+            return ENTRY_REMOVED
+        # What keeps a successor from being issued lies behind any hold of the service.
+        obstacle = (
+            _in_vault(generation, lifetime, self._context)
+            or self._held.get((name, ""))
+            or self._held.get((name, holder))
+            or self._before_any_hold(name)
+        )
+        if obstacle:
+            return obstacle
+        return None if self._has_successor(name, holder, generation, lifetime) else NO_SUCCESSOR
+
+    def _name_for(self, version: SecretVersion, service: Service | None) -> str:
+        """Return the secret that gives a service the next version; an entry may be renamed."""
+        if service is None:
+            return version.secret
+        return self._new_names.get((service.id, version.id), version.secret)
+
+    def _before_any_hold(self, name: str) -> Obstacle | None:
+        """Return what will hold a replacement once it is due, or is tried again."""
+        swarm = self._context.swarm
+        if pause := pause_of(swarm.pauses, name):
+            return Obstacle(pause.text, Reason.PAUSED)
+        if self._context.has_lost_state:
+            return Obstacle(STATE_IS_LOST, Reason.STATE_LOST)
+        if swarm.audit and swarm.audit.holds:
+            return Obstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
+        refusal = swarm.refusals.get(name)
+        if refusal and (name in self._creating or (name, "") in self._waiting):
+            return Obstacle(f"{refusal.reason}: {refusal.message}", refusal.reason)
+        return None
+
+    def _has_successor(
+        self, name: str, holder: str, generation: Generation, lifetime: Lifetime
+    ) -> bool:
+        if name in self._creating or not self._waiting.isdisjoint(((name, ""), (name, holder))):
+            return True  # it is being made, or waits for its turn
+        if self._secrets[name].leased and not lifetime.is_over:
+            return True  # the bridge issues it when it is due
+        others = (g for g in self._generations.get(name, ()) if g is not generation)
+        return any(g.live and g.mirror.order > generation.mirror.order for g in others)
+
+
+def _new_names(context: Context) -> dict[tuple[str, str], str]:
+    """Return the secret that takes over a removed entry's file, by service id and version id."""
+    swarm = context.swarm
+    removed = {v.id for versions in context.unmapped.values() for v in versions if v.leased}
+    if not removed:
+        return {}
+    names = {}
+    for secret in context.desired.secrets:
+        for mapping in secret.services:
+            service = swarm.service_by_name.get(mapping.service)
+            if service is None or removed.isdisjoint(service.secret_ids):
+                continue
+            own = {version.id for version in swarm.mirrors_of(context.instance, secret.name)}
+            named, former = secret.content.by_file, secret.former_names
+            files = files_of(
+                service,
+                secret.name,
+                mapping.files,
+                own,
+                swarm,
+                removed,
+                named=named,
+                former_names=former,
+            )
+            for reference in files.references:
+                names[service.id, reference.secret_id] = secret.name
+    return names
+
+
+def _in_vault(generation: Generation, lifetime: Lifetime, context: Context) -> Obstacle | None:
+    """Return why Vault keeps neither this credential valid, nor a successor for any longer."""
+    failure = lifetime.failure
+    if failure and failure.reason not in (Reason.LOOKING_AGAIN, Reason.UNMAPPED):
+        return Obstacle(f"{failure.reason}: {failure.message}", failure.reason)
+    standby = standby_of(generation, context)
+    if standby and standby.collides:
+        step = Step("give both roles a long `rotation_period`", by=Owner.VAULT)
+        return Obstacle(f"Vault rotates {standby.role} at the same time", None, (step,))
+    if generation.final:
+        is_certificate = generation.mirror.identity.source.ending == Ending.EXPIRY
+        return Obstacle(generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None)
+    return None
