@@ -310,6 +310,7 @@ def test_unconfigured_or_unreadable_role_is_not_rotated() -> None:
     assert [(hold.service, hold.reason) for hold in plan.holds] == [
         ("", Reason.PERMISSION_DENIED),
         ("api", Reason.PERMISSION_DENIED),
+        ("api", Reason.LEASE_ENDING),  # nobody knows when Vault rotates it
     ]
 
 
