@@ -94,6 +94,14 @@ def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
     """Yield an alarm for each holder of one credential, with a message that names them all."""
     first = alike[0]
     obstacle, failure = first.obstacle, first.lifetime.failure
+    is_undated = first.lifetime.ends is None and not first.lifetime.is_over
+    if is_undated and obstacle and obstacle.reason in VAULT_AWAY:
+        # That is true of all leased secrets at once, and equal messages are shown as one.
+        message = f"{obstacle.text}; the credential in use {_expiry_text(first, context)}"
+        yield Hold(
+            secret=first.secret, reason=Reason.LEASE_ENDING, message=message, cause=obstacle.reason
+        )
+        return
     names = [deadline.service or "its alias" for deadline in alike]
     holders = ", ".join(names[:_MOST_NAMED])
     if names[_MOST_NAMED:]:
@@ -154,14 +162,18 @@ def with_deadlines(
 ) -> Iterator[Condition]:
     """Yield the conditions with their alarm, their deadline, and whether a credential is lost."""
     by_secret = grouped((deadline.secret, deadline) for deadline in deadlines)
-    alarms = [hold for hold in holds if hold.reason == Reason.LEASE_ENDING]
-    alarm_by_secret = {alarm.secret: alarm for alarm in alarms}
-    outages = {alarm.service: alarm.cause for alarm in alarms if alarm.cause in VAULT_AWAY}
+    alarms = {hold.secret: hold for hold in holds if hold.reason == Reason.LEASE_ENDING}
+    outages = {
+        deadline.service: hold.cause
+        for hold in alarms.values()
+        if hold.cause in VAULT_AWAY
+        for deadline in by_secret.get(hold.secret, ())
+    }
     for condition in conditions:
         result = condition
         if own := by_secret.get(condition.name):
             result = _with_times(result, own, context)
-        if alarm := alarm_by_secret.get(condition.name):
+        if alarm := alarms.get(condition.name):
             result = _with_alarm(result, alarm)
         elif outages:
             result = _with_outage(result, outages)

@@ -9,7 +9,7 @@ import pytest
 
 from bridge.model.cycle.memory import Backoff, Memory, SecondLook, Trial, Watch
 from bridge.model.reasons import Reason
-from tests.support.builders import NOW, identity
+from tests.support.builders import NOW, identity, life
 
 WATCH = Watch(
     wanted=frozenset({"a"}), good=frozenset({"t"}), since=NOW - 5, best=1, idle=3.0, looked=NOW - 1
@@ -27,6 +27,7 @@ FULL = Memory(
     met={("s", 12.0): NOW - 30},
     trials={("s", "a"): Trial(earlier=4.0, current=2.0, looked=NOW - 1)},
     values=frozenset({"db_v1"}),
+    lives={"i": life()},
 )
 NO_TIMES = {"idle", "stuck", "earlier", "current", "granted", "period", "longest", "paths"}
 """Fields that hold durations, or dates from Vault's clock."""
