@@ -294,12 +294,15 @@ def _status_result(
         ask_vault: Query Vault in any case.
         slow: Whether querying Vault takes too long to do without ``ask_vault``.
     """
+    from bridge.model.reasons import Reason
     from bridge.operate.daemon_client import plan_beside
 
     if ask_vault:
         return _plan_with_vault(configuration, None)
     # Only Vault knows how long leases last.
     leases = any(secret.leased or secret.content.lease for secret in configuration.desired.secrets)
+    if inferred and any(hold.reason == Reason.LEASE_ENDING for hold in inferred.holds):
+        leases = True  # of an entry that was removed
     # With `auto`, the swarm may learn of a write to Vault only half a minute later.
     lags = configuration.settings.poll_interval is None and not slow
     if inferred and not (leases or lags):

@@ -34,7 +34,6 @@ from bridge.model.stored.requests import Approval, Do
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.vault.view import NOT_ASKED
-from bridge.model.versions.source import Ending
 
 _Member = TypeVar("_Member", bound=Hashable)
 
@@ -46,7 +45,7 @@ def with_causes(
     context: Context,
     notices: Iterable[Hold] = (),
 ) -> Iterator[Condition]:
-    """Yield the conditions with their causes, deadlines, and the facts on which steps help."""
+    """Yield the conditions with their causes, and the facts on which steps help."""
     with_steps = grouped((hold.secret, hold) for hold in (*holds, *notices) if hold.steps)
     target_by_name = {target.secret.name: target for target in targets}
     holds_by_name = grouped((hold.secret, hold) for hold in holds if not hold.waits)
@@ -66,7 +65,8 @@ def with_causes(
 def _own_steps(
     condition: Condition, holds: Iterable[Hold], context: Context
 ) -> tuple[OwnSteps, ...]:
-    cases = [OwnSteps(hold.reason, hold.service, hold.steps) for hold in holds]
+    cases = list(condition.own_steps)
+    cases += [OwnSteps(hold.reason, hold.service, hold.steps) for hold in holds]
     for reported in condition.services:
         steps = reported.steps
         service = context.swarm.service_by_name.get(reported.name)
@@ -113,17 +113,13 @@ def _with_cause(
     swarm = context.swarm
     alarm = next((hold for hold in holds if hold.reason == Reason.LEASE_ENDING), None)
     obstacle = _obstacle_to_new_value(target, context)
-    expiry = _expiry_in_use(condition, exact=alarm is not None)
-    is_endangered = alarm is not None or _blocks_until_expiry(obstacle)
-    lost = _has_lost_credential(target, swarm)
-    if is_endangered and expiry is not None and expiry <= context.now:
-        lost = True
+    if alarm is None:
+        deadline = condition.deadline if _blocks_until_expiry(obstacle) else None
+        condition = replace(condition, deadline=deadline)
     is_gated = any(hold.reason.family == Family.GATE for hold in holds)
     approvals = _futile_approvals(target, swarm) if is_gated else ()
     condition = replace(
         condition,
-        lost=lost,
-        deadline=expiry if is_endangered and not lost else None,
         pause=next((name for name in ("", condition.name) if name in swarm.pauses), None),
         futile=_shared_set(*_futile_commands(target, swarm), *approvals),
         configured=_shared_set(*configured_keys(target.secret)),
@@ -188,27 +184,8 @@ def _blocks_until_expiry(obstacle: Hold | None) -> bool:
         return False
     if obstacle.reason == Reason.ROLL_FAILED:
         return False  # the next try comes before the expiry
-    # During an outage of Vault no lease is renewed, so its maximum expiry is not the deadline.
+    # An outage of Vault has one line for all secrets, which names the first expiry.
     return obstacle.reason.family != Family.VAULT_AWAY
-
-
-def _has_lost_credential(target: Target, swarm: SwarmView) -> bool:
-    invalid_ids = target.ended.intersection(target.urgent)
-    return any(version_id in swarm.services_by_secret for version_id in invalid_ids)
-
-
-def _expiry_in_use(condition: Condition, *, exact: bool) -> float | None:
-    """Return when the first credential that a service has expires, although it is renewed."""
-    in_use = {service.version for service in condition.services}
-    times = []
-    for lease in condition.leases:
-        if lease.version not in in_use or lease.hard_end is None:
-            continue
-        if exact or lease.ending == Ending.EXPIRY:
-            times.append(lease.hard_end)
-        else:
-            times.append(lease.hard_end // 60 * 60)  # each lookup gives a slightly different time
-    return min(times, default=None)
 
 
 def _with_revocations(condition: Condition, holds: Iterable[Hold], swarm: SwarmView) -> Condition:

@@ -57,6 +57,8 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if rollout.status.changes:
         return False  # an open rollout, also of another secret, gets its verdict first
     # A credential that has ended explains any crash.
+    if any(other.target.lapsed & rollout.service.secret_ids for other in rollout.bindings.values()):
+        return False
     return not any(other.has_ended or other.may_be_lost for other in rollout.bindings.values())
 
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from bridge.config import Configuration
 from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.resolve import Asked, resolve
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
@@ -68,6 +69,8 @@ class Watch:
             clock,
         )
         self._view = self._watcher.view()
+        self._namespace = settings.vault.namespace
+        self._former_roles: tuple[Source, ...] = ()
         self._verifier = Verifier()
         self._rechecks = wiring.rechecks
         self._lookups = Lookups(self._vault, self._desired.instance)
@@ -148,7 +151,7 @@ class Watch:
         swarm = self.swarm.look_at_all() if answers_trigger else self.swarm.look()
         if self._read_for_new_requests(swarm):
             view = self._watcher.view()
-        view, resolved = self._follow_trees(World(view, swarm))
+        view, resolved = self._follow_sources(World(view, swarm))
         now = self._clock()
         if answers_trigger:
             sources = self._watcher.take_triggered()
@@ -195,18 +198,25 @@ class Watch:
             return world
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
-    def _follow_trees(self, world: World) -> tuple[VaultView, Asked]:
-        """Watch the tree paths that are needed now; return the resulting view and resolution.
+    def _follow_sources(self, world: World) -> tuple[VaultView, Asked]:
+        """Watch the tree paths and former roles that are needed now; return view and resolution.
 
         With background threads, answers for new paths arrive later and wake the loop.
         """
         view, resolved = world.vault, resolve(self._configured, world)
-        if self._configured.trees and self._watcher.follow(resolved.desired.sources):
-            self._watcher.go_on(self._stopping)
-            view = self._watcher.view()
-            resolved = resolve(self._configured, replace(world, vault=view))
+        roles = former_roles(resolved.desired, world.swarm, self._namespace)
+        roles_changed = roles != self._former_roles
+        self._former_roles = roles
+        if self._configured.trees or roles_changed:
+            lacks_answers = self._watcher.follow(resolved.desired.sources + roles)
+            if roles_changed:
+                self._watcher.read_again(roles, CONFIRM)  # an alarm is sent once, with their date
+            if lacks_answers or roles_changed:
+                self._watcher.go_on(self._stopping)
+                view = self._watcher.view()
+                resolved = resolve(self._configured, replace(world, vault=view))
         self._desired = resolved.desired
-        return view, resolved
+        return view.with_former_roles(roles), resolved
 
     def heed(self, plan: Plan, *, leads: bool) -> None:
         """Schedule the reads and verifications that a plan needs.

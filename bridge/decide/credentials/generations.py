@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due, due_of
+from bridge.decide.credentials.lifetimes import lapsed_ids
 from bridge.decide.credentials.losses import losses_forgotten_at, repeated_losses
 from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.replacing import with_company, with_mint, with_shared_retries
@@ -101,6 +102,8 @@ def with_leases(
         former = _of_former_source(target, generations)
         if former:
             result = with_former_generations(result, former)
+        if lapsed := lapsed_ids(generations.get(target.secret.name, ()), context):
+            result = replace(result, lapsed=lapsed)
         urgent = _urgent_reasons([*current, *former], context)
         results.append(replace(result, urgent=urgent) if urgent else result)
     results = with_shared_retries(results, in_force, context)

@@ -95,7 +95,7 @@ def _dead_credential(failure: Failure, version: SecretVersion) -> SecretVersion 
         credential = updated.get(name, binding.current)
         if name == version.secret or credential is None:
             continue
-        if credential.id in binding.target.ended:
+        if credential.id in binding.target.ended | binding.target.lapsed:
             return credential
         if credential == binding.current and binding.may_be_lost:
             return credential

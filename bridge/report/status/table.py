@@ -426,7 +426,7 @@ def _only_the_first(sentences: list[str], name: str) -> list[str]:
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
     holds = tuple(holds)
     conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
-    return [*chain(*map(_messages, conditions)), *_hold_messages(conditions, holds)]
+    return [*chain(*map(_messages, conditions)), *dict.fromkeys(_hold_messages(conditions, holds))]
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
@@ -466,7 +466,8 @@ def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> It
         secret = by_name.get(hold.secret)
         if secret is None or hold.waits or hold.message == secret.message:
             continue
-        is_behind_failure = secret.state == State.DEGRADED and not hold.service
+        concerns_secret = not hold.service or hold.reason == Reason.LEASE_ENDING
+        is_behind_failure = secret.state == State.DEGRADED and concerns_secret
         if is_behind_failure or hold.reason == Reason.REVOCATION_FAILED:
             yield _Message(secret, (), hold.message, hold.reason, State.HELD)
 
@@ -487,7 +488,13 @@ def _messages(condition: Condition) -> Iterator[_Message]:
 
 
 def first_end(conditions: Iterable[Condition], now: float) -> str:
-    """Return a sentence naming the lease in use that expires first; empty if none is known."""
+    """Return a sentence naming the lease in use that expires first; empty without any."""
+    conditions = tuple(conditions)
+    leases = (condition.running_lease for condition in conditions)
+    if any(lease and not lease.static and lease.expires is None for lease in leases):
+        return (
+            "No lease is renewed meanwhile, and the bridge cannot look up when the first expires."
+        )
     expiries = (
         (lease.expires, condition.name)
         for condition in conditions

@@ -108,6 +108,8 @@ def _state(status: SecretStatus) -> tuple[str, str]:
     """Return state and reason. The secret's own may hide a failure, or what holds its rotation."""
     if status.state in (State.SYNCED, State.ROLLING) and _has_failed(status):
         return State.DEGRADED, Reason.ROLL_FAILED
+    if status.state in (State.SYNCED, State.ROLLING) and status.lost:
+        return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
     state = State.HELD if status.rollout == "held" else State.ROLLING
