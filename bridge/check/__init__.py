@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from bridge.check.logins_and_probes import check_drivers
+from bridge.check.outage import check_outage
 from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
 from bridge.check.requests import check_requests
 from bridge.check.swarm import check_swarm
@@ -39,6 +40,8 @@ def check(
     ):
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
+        if vault_view is not None:
+            yield from check_outage(vault, vault_view, desired, now)
         yield from check_status(vault, desired, settings.vault)
         yield from check_requests(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)

@@ -15,7 +15,17 @@ _MOST_PASSED = 6
 _MOST_RULES = 10
 """Missing rules that are listed. The script that updates the policy has all of them."""
 
-_INSTALLATION = ("configuration", "vault", "docker", "poll", "http", "audit", "notify", "trees")
+_INSTALLATION = (
+    "configuration",
+    "vault",
+    "docker",
+    "poll",
+    "http",
+    "audit",
+    "notify",
+    "trees",
+    "outage",
+)
 """Sections whose checks do not multiply with the secrets and services."""
 
 

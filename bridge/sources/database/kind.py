@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from bridge.decide.credentials.renew import RENEW_AT
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import Exit, VaultError
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -26,6 +25,7 @@ from bridge.sources.checks import (
 )
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import keys_of
+from bridge.sources.lease_limits import custody_limits, engine_limit
 from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import Mistakes, of_credential
 
@@ -80,7 +80,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         yield from check_whole_login(source, desired)
         try:
             definition = vault.leases.roles.definition(source)
-            limits = _lease_limits(vault, source)
+            limits = [engine_limit(vault, source), *custody_limits(vault)]
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
@@ -105,41 +105,6 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
 
 def _tune_rule(source: DatabaseRole) -> Rule:
     return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "read the mount's maximum lease TTL")
-
-
-class _Limit(NamedTuple):
-    """A setting outside the role that limits its leases; ``seconds`` is 0 if it is unreadable."""
-
-    seconds: float
-    setting: str
-
-
-def _lease_limits(vault: Vault, source: DatabaseRole) -> list[_Limit]:
-    """Return the mount's limit on a role's leases, and then those of the custody token."""
-    max_ttl = vault.leases.roles.max_lease_ttl(source.mount, f"roles/{source.role}")
-    limits = [_mount_limit(source.mount, max_ttl)]
-    # A lease is revoked with its custody token, so the limits of that token count too.
-    with suppress(VaultRefused):  # the check of the token role reports this
-        limits.extend(_custody_limits(vault))
-    return limits
-
-
-def _custody_limits(vault: Vault) -> Iterator[_Limit]:
-    if not vault.leases.has_token_role:
-        return
-    token_role = vault.leases.token_role()
-    if not token_role:
-        return
-    if explicit_max_ttl := token_role.get("token_explicit_max_ttl"):
-        yield _Limit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
-    if token_role.get("token_period"):
-        return  # the mount's limit does not apply to a periodic token
-    if max_ttl := vault.leases.roles.mount("auth/token/create").max_ttl:
-        yield _mount_limit("auth/token", max_ttl)
-
-
-def _mount_limit(mount: str, seconds: float) -> _Limit:
-    return _Limit(seconds, f"`max_lease_ttl` of the mount {mount}/ (or of the server)")
 
 
 _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
