@@ -148,8 +148,7 @@ def test_hold_leases_of_a_pipeline(quick: Scene, clean: Postgres, rotations: int
     """Both credentials are valid until no task has the former, which then has 30 s at most."""
     reader = Reader(quick, clean, "ledger_db", "ledger")
     _, first, second, *_ = sections(_DYNAMIC)
-    renamed = {"shop": "ledger", "vault_admin": "ledger_admin"}
-    reader.follow(instead(script_of(_DYNAMIC, first, second), renamed))
+    reader.follow(instead(script_of(_DYNAMIC, first, second), {"shop": "ledger"}))
     *set_up, last = steps(_PIPELINE)
     with closing(reader):
         reader.follow(script_of(_PIPELINE, *set_up))

@@ -37,6 +37,7 @@ STACK = "docs/how-to/run-as-a-stack.md"
 ADD = "docs/how-to/add-a-secret.md"
 DATABASE = "docs/how-to/rotate-database-credentials.md"
 CERTIFICATES = "docs/how-to/renew-certificates.md"
+LEAVE = "docs/how-to/leave.md"
 BY_HAND = "docs/how-to/from-hand-rotation.md"
 OWN = "docs/how-to/rotate-its-own-credential.md"
 IMAGE, NEXT = f"vault-swarm-bridge:{__version__}", "vault-swarm-bridge:next"
@@ -240,6 +241,8 @@ class Site:
         assert self.certificate() != former
         serial = former.serial_number.to_bytes(20).lstrip(b"\0").hex(":")
         assert self.vault.get(f"pki/cert/{serial}")["revocation_time"]
+        self.follow(CERTIFICATES, "Remove expired certificates")
+        eventually(lambda: self.vault.get("pki/tidy-status")["state"] == "Finished")
 
         assert _NOT_DEPLOYED not in self.follow(ADD, steps(ADD)[3])
         self.wait_for("api_key")
@@ -364,12 +367,14 @@ class Site:
         assert self.bridges() == {task["ID"] for task in tasks}  # I5
 
     def uninstall(self):
-        self.sh(script_of(STACK, "Uninstall"))
+        self.sh(script_of(LEAVE, "2. Uninstall"))
         assert (
             self.sh("docker service ls --format '{{.Name}}'; docker config ls -q") == "shop_api\n"
         )
         left = self.sh("vault policy list; vault kv list secret")
         assert "bridge" not in left
+        # The shop has not returned to a static user, so the next step must revoke nothing.
+        assert "in use" in self.sh(script_of(LEAVE, "3. Revoke the custody tokens"), 1)
         self.logs_in()
 
 

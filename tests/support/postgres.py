@@ -43,10 +43,11 @@ class Postgres:
 
     Args:
         folder: For its data; created here. The system user ``postgres`` must be able to reach it.
+        programs: The folder with ``initdb`` and ``postgres``; by default the system's newest.
     """
 
-    def __init__(self, folder: Path) -> None:
-        programs = postgres_programs()
+    def __init__(self, folder: Path, programs: Path | None = None) -> None:
+        programs = programs or postgres_programs()
         assert programs, "there is no PostgreSQL"
         folder.mkdir()
         self.folder = folder
