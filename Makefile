@@ -222,6 +222,8 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 		--upgrade --group pyproject.toml:site -o requirements/site.txt
 	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
 		--upgrade --group pyproject.toml:moto -o requirements/moto.txt
+	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
+		--upgrade --group pyproject.toml:django -o requirements/django.txt
 
 # BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
 BASE ?= python:3.13-slim

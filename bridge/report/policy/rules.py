@@ -322,6 +322,9 @@ def writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ...]:
 
 _POLICIES = "sys/policies/acl/"
 
+_PERIOD_WITH_LEASES = "168h"
+"""Period of a token that owns or renews leases: it must outlast a weekend without Vault."""
+
 
 def login_role(vault: VaultSettings) -> str:
     """Return the API path of the role that the bridge logs in as; empty with a token file."""
@@ -336,7 +339,7 @@ def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
         "token_policies": ",".join(policy_parts(desired, vault)),
         "token_no_default_policy": "true",
         "token_type": "service",
-        **({"token_period": "24h"} if is_periodic else {"token_ttl": "20m"}),
+        **({"token_period": _PERIOD_WITH_LEASES} if is_periodic else {"token_ttl": "20m"}),
         **vault.auth.role_fields,
     }
 
@@ -346,5 +349,6 @@ def login_command(desired: Desired, vault: VaultSettings) -> str:
     fields = _login_fields(desired, vault)
     if not vault.auth.logs_in:
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
-        return f"vault token create {policy_flags} -no-default-policy -orphan -period=24h"
+        period = _PERIOD_WITH_LEASES if creds_rules(desired) else "24h"
+        return f"vault token create {policy_flags} -no-default-policy -orphan -period={period}"
     return VaultWrite.of(login_role(vault), **fields).command
