@@ -9,7 +9,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.damage import Damage, damage_of, dangling_references, repair_versions
+from bridge.decide.rollout.damage import (
+    Damage,
+    damage_of,
+    dangling_references,
+    forgotten_version_ids,
+    repair_versions,
+)
 from bridge.decide.rollout.rollback import (
     Rollback,
     awaits_verdict_of_try,
@@ -189,12 +195,13 @@ def bindings_by_service(
         own_ids.update(alias.id for alias in _unknown_aliases(target, context))
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
-        for service in _users(own_ids, listed, swarm):
+        unlisted_ids = own_ids.union(forgotten_version_ids(target, swarm))
+        for service in _users(unlisted_ids, listed, swarm):
             files = files_of(
                 service,
                 secret.name,
                 listed.get(service.name, ()),
-                own_ids,
+                own_ids if service.name in listed else unlisted_ids,
                 swarm,
                 unmapped,
                 named=secret.content.by_file,

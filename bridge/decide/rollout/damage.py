@@ -14,6 +14,7 @@ from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.names import is_version_name
 
 
 class Damage(Enum):
@@ -48,6 +49,29 @@ def dangling_references(files: Files, swarm: SwarmView) -> list[Reference]:
     if swarm.blind:
         return []  # a Docker secret that is not understood still exists
     return [ref for ref in files.references if not swarm.exists(ref.docker_id or ref.secret_id)]
+
+
+def forgotten_version_ids(target: Target, swarm: SwarmView) -> Iterator[str]:
+    """Yield the ids of removed versions that have left no labels, and that unlisted services name.
+
+    Only its references tie such a service to the secret, so it would fail unnoticed. A name alone
+    proves nothing: the service must have had another version.
+    """
+    service_ids: set[str] = set()
+    for version in target.own:
+        service_ids.update(version.about)
+        service_ids.update(service.id for service in swarm.services_by_previous.get(version.id, ()))
+    if swarm.blind or not service_ids:
+        return
+    listed = {mapping.service for mapping in target.secret.services}
+    for service in filter(None, map(swarm.service_by_id.get, service_ids)):
+        if service.name in listed:
+            continue  # its entry says which references a version replaces
+        for name in target.secret.names.values():
+            for ref in service.named_as_by_hand(name):
+                is_unknown = ref.secret_id not in swarm.secret_by_id
+                if is_unknown and is_version_name(name, ref.secret_name):
+                    yield ref.secret_id
 
 
 def is_crashing(service: Service, context: Context) -> bool:

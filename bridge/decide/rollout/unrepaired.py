@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.model.advice.step import Shell, Step
+from bridge.model.advice.step import Command, Shell, Step
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Family, Reason, State
+
+_LIFTING_STEPS = {
+    Reason.WINDOW_CLOSED: Step(
+        "let the update pass now", Command("approve", flag="outside-windows")
+    ),
+    Reason.DRIFTED: Step("retry, to move the service back", Command("retry")),
+    Reason.STATE_LOST: Step("create the state config again", Command("resume", for_all=True)),
+}
+"""The usual steps for these holds begin with one that a failing service has no time for."""
 
 
 def hold_beside_removed_secret(rollout: ServiceRollout) -> None:
@@ -83,6 +94,11 @@ def _degrade(rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold
         parts.append(f"its update is held: {hold.message}")
     message = "; ".join(parts)
     rollout.report(binding.name, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, present.steps)
+    if hold is None or hold.reason not in _LIFTING_STEPS:
+        return
+    if hold.reason == Reason.DRIFTED and hold.until:
+        return  # no command shortens the backoff from another tool
+    rollout.holds[rollout.holds.index(hold)] = replace(hold, steps=(_LIFTING_STEPS[hold.reason],))
 
 
 def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:
