@@ -1,4 +1,4 @@
-"""The outcomes of tasks, and the table of questions in docs/design/rollouts.md."""
+"""The outcomes of tasks, and the questions that their history answers."""
 
 from __future__ import annotations
 
