@@ -6,8 +6,10 @@ should contain only the user name, but the password is masked to be safe.
 
 from __future__ import annotations
 
+import socket
 import ssl
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Any
@@ -16,6 +18,7 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_values
+from bridge.servers.postgresql_errors import refuses_credential
 from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
@@ -68,9 +71,23 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
         extra = f"vault-swarm-bridge[{precheck.engine}]"
         raise _inconclusive(precheck, "its driver is missing", f"install {extra}") from None
     except Exception as error:  # noqa: BLE001 - a driver's error, whose text may hold anything
-        cause = f"it cannot be reached ({type(error.__cause__ or error).__name__})"
-        raise _inconclusive(precheck, cause) from None
+        raise _inconclusive(precheck, _unreachable(error.__cause__ or error)) from None
     return ""
+
+
+def why_unreachable(host: str, port: int) -> str | None:
+    """Connect to a database without a login; return why that fails, or None."""
+    try:
+        socket.create_connection((host, port), TIMEOUT).close()
+    except (OSError, UnicodeError) as error:
+        return _unreachable(error)
+    return None
+
+
+def _unreachable(error: BaseException) -> str:
+    if isinstance(error, socket.gaierror | UnicodeError):
+        return "its name is not known on the bridge's networks"
+    return f"it cannot be reached ({type(error).__name__})"
 
 
 def has_driver(engine: Engine) -> bool:
@@ -104,18 +121,28 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
             timeout=TIMEOUT,
             application_name="vault-bridge precheck",
         )
+        _reach_the_server(connection)
     except pg8000.native.DatabaseError as error:
         details = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
-        code, text = (
-            str(details.get("C", "")),
-            ": ".join(str(details[k]) for k in "MD" if k in details),
-        )
-        # A missing ``pg_hba.conf`` entry for this machine says nothing about the credential.
-        host_rejected = details.get("R") == "ClientAuthentication"
-        # SQLSTATE class 28: login refused. Class 42: a privilege such as ``CONNECT`` is missing.
-        refused = code[:2] in ("28", "42") and not host_rejected
-        raise _Refusal(text or "it gives no reason", refused) from None
-    connection.close()
+        text = ": ".join(str(details[key]) for key in "MD" if key in details)
+        raise _Refusal(text or "it gives no reason", refuses_credential(details, user)) from None
+
+
+def _reach_the_server(connection: Any) -> None:
+    """Run a query and disconnect: a pooler may log in to the server only for the first query."""
+    read_error = connection.message_types[b"E"]
+
+    def raise_error(data: bytes, context: Any) -> None:
+        read_error(data, context)
+        raise context.error
+
+    # After a fatal error the driver would read on, and report only the closed connection.
+    connection.message_types[b"E"] = raise_error
+    try:
+        connection.run("SELECT 1")
+    finally:
+        with suppress(Exception):
+            connection.close()
 
 
 _CREDENTIAL_ERRORS = frozenset((1044, 1524, 1820, 1862, 3118, 3955, 4151))
@@ -157,6 +184,8 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
         )
     except pymysql.err.MySQLError as error:
         number, text = error.args[:2] if len(error.args) > 1 else (0, str(error))
+        if isinstance(error.__context__, socket.gaierror):
+            text = _unreachable(error.__context__)
         if number in _ACCESS_DENIED:
             hint = "let the role create users for that host too, or take `precheck` out"
             raise _Refusal(str(text), of_credential=False, hint=hint, maybe_of_host=True) from None
