@@ -10,7 +10,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import probe_for
 from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.attempt import Attempt
-from bridge.servers.database_login import has_driver
+from bridge.servers.database_login import has_driver, why_unreachable
 
 AT_ONCE = 8
 
@@ -23,6 +23,24 @@ def check_drivers(desired: Desired) -> Iterator[Finding]:
             extra = f"vault-swarm-bridge[{precheck.engine}]"
             message = f"the driver for {precheck} is missing: install {extra}"
             yield Finding(Level.ERROR, f"secrets.{secret.name}.precheck", message, Exit.HELD)
+
+
+def check_databases(desired: Desired) -> Iterator[Finding]:
+    """Connect once to each server of a ``precheck``. A login would need a new credential."""
+    prechecks = {secret.name: secret.precheck for secret in desired.secrets if secret.precheck}
+    servers = {(precheck.host, precheck.port) for precheck in prechecks.values()}
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        attempts = {server: pool.submit(why_unreachable, *server) for server in servers}
+    for name, precheck in prechecks.items():
+        where = f"secrets.{name}.precheck"
+        if failure := attempts[precheck.host, precheck.port].result():
+            message = (
+                f"{precheck}: {failure}, so no credential would be delivered; correct the address,"
+                " or connect the bridge to the database's network"
+            )
+            yield Finding(Level.ERROR, where, message, Exit.HELD, unreachable=precheck.host)
+        else:
+            yield Finding(Level.OK, where, f"{precheck} accepts connections")
 
 
 def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]:

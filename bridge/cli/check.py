@@ -82,9 +82,7 @@ def findings_of(
 
     findings = check_all(configuration.desired, configuration.settings, time.time(), values=values)
     source = read_whole(options.config)
-    located = [
-        _with_line(finding, source) for finding in (*findings, *stack_findings(options.config))
-    ]
+    located = [_with_line(finding, source) for finding in stack_findings(options.config, findings)]
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables
     return located + [Finding(Level.WARNING, "environment", message) for message in ignored]

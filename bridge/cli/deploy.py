@@ -20,7 +20,7 @@ from bridge.cli.atomic_write import is_there, put
 from bridge.cli.init.questions import on_terminal
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
-from bridge.errors import Exit
+from bridge.errors import Exit, SwarmError
 
 if TYPE_CHECKING:
     from bridge.sidecar.deployment import Deployment
@@ -60,6 +60,7 @@ def deploy(options: Options, /, **given: Any) -> None:
     from bridge.sidecar.deployment import Deployment
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.launcher import Launcher
+    from bridge.sidecar.stand_in import join_networks
 
     if "BRIDGE_DEPLOY_FOLDER" not in os.environ:
         options.load()  # the advice below needs a valid file
@@ -75,6 +76,7 @@ def deploy(options: Options, /, **given: Any) -> None:
     with open_engine() as engine:
         deployment = Deployment(engine, launcher, options.config)
         if deployment.stack.image == launcher.image:
+            join_networks(engine, launcher, deployment.stack.networking)
             _prepare(options, deployment, folder, given)
         elif given["image"] or (folder / "image").exists():
             raise click.UsageError(f"{launcher.stack_file} names the image: change it there")
@@ -87,6 +89,7 @@ def _prepare(
     options: Options, deployment: Deployment, folder: Path, arguments: Mapping[str, Any]
 ) -> None:
     from bridge.sidecar.deployment import HAPROXY, install_secrets
+    from bridge.sidecar.former_configs import own_configs
     from bridge.sidecar.launcher import MODE
     from bridge.sidecar.progress import Expected
 
@@ -122,7 +125,10 @@ def _prepare(
         if present != text:
             files += [(f"{file}.old", present, 0o644)] * bool(present) + [(str(file), text, 0o644)]
     expected = asdict(Expected.of(deployment))
-    (folder / _EXPECTED).write_text(json.dumps({"stack": expected, "files": files}))
+    # Listed now, since a later config may be that of somebody else's deploy, and not yet in a spec.
+    configs = own_configs(deployment.engine, launcher.stack)
+    prepared = {"stack": expected, "files": files, "configs": configs}
+    (folder / _EXPECTED).write_text(json.dumps(prepared))
     deployment.write(folder, images, registry_auth=arguments["with_registry_auth"])
 
 
@@ -186,6 +192,8 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
 
 def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) -> None:
     from bridge.report.status.origin import leader_json
+    from bridge.sidecar.engine import open_engine
+    from bridge.sidecar.former_configs import remove_unused
     from bridge.sidecar.progress import Expected, wait
 
     prepared = json.loads((folder / _EXPECTED).read_text())
@@ -198,6 +206,11 @@ def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) 
                 put(Path(file), text.encode(), mode)
         except click.UsageError as error:
             say(f"Warning: {error.message}", err=True)
+    try:
+        with open_engine() as engine:
+            remove_unused(engine, prepared["configs"])
+    except SwarmError as error:
+        say(f"Warning: unused Docker configs stay until the next deploy: {error}", err=True)
     if options.as_json:
         print_json({"deployed": True, "leader": leader_json(leader)})
     else:

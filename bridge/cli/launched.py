@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -96,11 +97,15 @@ def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str
     """
     from bridge.sidecar.deployment import CONFIG, adopt_environment, install_secrets
     from bridge.sidecar.engine import container_spec, mounted_secrets
+    from bridge.sidecar.stand_in import join_deployed_networks
 
     service = engine.services(launcher.stack).get(launcher.service)
     content, container = engine.config(service, CONFIG), container_spec(service)
-    if content is None:
+    if service is None or content is None:
         return ""
+    if login:
+        with suppress(SwarmError):  # the login needs a task too, and warns below
+            join_deployed_networks(engine, launcher, service)
     _note_edit(engine, launcher, launcher.config)
     adopt_environment(dict(variable.partition("=")[::2] for variable in container.get("Env") or ()))
     if login:
@@ -116,8 +121,11 @@ def _prepare_deployed(engine: Engine, launcher: Launcher, *, login: bool) -> str
 
 def _prepare_edited(engine: Engine, launcher: Launcher, config: str, *, login: bool) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
+    from bridge.sidecar.stand_in import join_networks
 
     deployment = Deployment(engine, launcher, config)
+    if login:
+        join_networks(engine, launcher, deployment.stack.networking)
     if staleness := deployment.staleness():
         say(f"Note: {staleness}.", err=True)
     else:
@@ -144,15 +152,17 @@ def stack_has_guard() -> bool:
     return proxy is not None and GUARD in (proxy["Spec"].get("Labels") or {})
 
 
-def stack_findings(config: str) -> list[Finding]:
-    """Return the conflicts between configuration and stack; none without a launcher."""
+def stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:
+    """Return the other findings, and with a launcher the conflicts of configuration and stack."""
+    findings = list(others)
     if not is_launched():
-        return []
-    from bridge.sidecar.checks import check_stack
+        return findings
+    from bridge.sidecar.checks import check_stack, with_networks
     from bridge.sidecar.deployment import Deployment
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.launcher import Launcher
 
     with open_engine() as engine:
         deployment = Deployment(engine, Launcher.of(os.environ), config)
-        return list(check_stack(deployment, config))
+        findings = [with_networks(finding, deployment) for finding in findings]
+        return [*findings, *check_stack(deployment, config)]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from bridge import encode
@@ -31,6 +33,7 @@ def stack(
     *,
     guard: bool = False,
     port: int | None = None,
+    networks: Sequence[str] = (),
 ) -> str:
     """Return the stack for these answers.
 
@@ -39,6 +42,7 @@ def stack(
         config: Name of the configuration file, which is in the same folder as the stack's.
         guard: Whether the service ``proxy`` is the guard, and not HAProxy.
         port: Where each manager publishes the status page; None if it is not published.
+        networks: Names of existing networks that the bridges join.
     """
     names = docker_secrets(answers, prefix)
     instance = "" if answers.instance == "default" else f"{answers.instance}_"
@@ -49,6 +53,7 @@ def stack(
         config_prefix=f"vault-bridge_{instance}",
         guard=guard,
         port=port,
+        networks=_network_entries(networks),
     )
 
 
@@ -70,6 +75,17 @@ def stack_part(name: str, **values: object) -> str:
         autoescape=False,  # noqa: S701 - YAML; callers quote their values
     )
     return environment.get_template(f"{name}.yml.j2").render(values)
+
+
+def _network_entries(names: Sequence[str]) -> dict[str, str]:
+    """Return each external network's key in the stack, with its field ``name`` if it needs one."""
+    entries = {}
+    for name in names:
+        if name in ("vault", "nowhere"):  # the keys of the stack's own networks
+            entries[f"_{name}"] = f", name: {name}"
+        else:
+            entries[inline(name)] = ""
+    return entries
 
 
 def _name_field(purpose: str, name: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -18,9 +19,43 @@ from bridge.setup.first_config import HTTP
 from bridge.sidecar.confinement import Confinement
 from bridge.sidecar.deployment import CONFIG, Deployment
 from bridge.sidecar.engine import container_of
+from bridge.sidecar.stand_in import stand_in_name
 
 _USER = 65532
 _SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
+
+LOOPBACK_ADVICE = (
+    "in a container this is the container itself. Use an address of the machine; `vault server"
+    " -dev` listens there only with `-dev-listen-address=ADDRESS:8200`. If Vault is a service of"
+    " the swarm, use its name, and `init --network`"
+)
+
+
+def is_own_container(host: str) -> bool:
+    """Return whether a task that connects to a host reaches only itself."""
+    return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound
+
+
+def with_networks(finding: Finding, deployment: Deployment) -> Finding:
+    """Add to a finding on an unreachable server which networks were tried, and which one has it."""
+    host = finding.unreachable
+    if host is None:
+        return finding
+    if stand_in_name() is None and finding.code == Exit.HELD:
+        # An earlier release's launcher runs the upgrade, and may have used the machine's network.
+        return replace(finding, level=Level.WARNING, code=Exit.DONE)
+    joined = deployment.stack.networking.networks
+    message = f"{finding.message}. The bridge's networks: {', '.join(sorted(joined))}"
+    hosts_networks = deployment.engine.networks_of(host)
+    if is_own_container(host):
+        message += f". There, {host} is the bridge's own container"
+    elif hosts_networks and joined.isdisjoint(hosts_networks):
+        message += (
+            f". The service {host} is on {', '.join(sorted(hosts_networks))}: add such a network to"
+            f" the service `bridge` in {deployment.launcher.stack_file}, as"
+            " docs/how-to/vault-in-the-swarm.md shows"
+        )
+    return replace(finding, message=message)
 
 
 def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
@@ -39,7 +74,7 @@ def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
         message = "only the bridge's own container reaches it: see `vault-bridge init --publish`"
         yield Finding(Level.WARNING, "http.listen", message)
     wanted = {f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services}
-    for name in sorted(deployment.services.keys() - wanted):
+    for name in sorted(deployment.services.keys() - wanted - {stand_in_name()}):
         message = f"it is not in the stack file, but keeps running: `docker service rm {name}`"
         yield Finding(Level.WARNING, name, message)
 
@@ -94,8 +129,8 @@ def _may_write(path: Path, uid: int, gid: int) -> bool:
 
 def _address_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
     settings = deployment.configuration.settings
-    if is_loopback(urlsplit(settings.vault.address).hostname or ""):
-        yield "vault.address", "in a container this is the container: use the machine's address"
+    if is_own_container(urlsplit(settings.vault.address).hostname or ""):
+        yield "vault.address", LOOPBACK_ADVICE
     http = settings.http
     if deployment.stack.publishes and not (http and http.token_file and not http.local):
         yield "http", f"the stack publishes the status page, so it needs `{HTTP}`"

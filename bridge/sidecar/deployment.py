@@ -45,6 +45,11 @@ def config_content(file: str) -> bytes:
     return read_bytes(file)
 
 
+def name_prefix(stack: str) -> str:
+    """Return how the names of the Docker configs and secrets that `deploy` creates begin."""
+    return f"{stack[:40]}_"
+
+
 def adopt_environment(variables: Mapping[str, str]) -> None:
     """Give this command the bridge's variables, such as ``VAULT_ADDR`` or ``HTTPS_PROXY``."""
     os.environ.update({k: v for k, v in variables.items() if not k.startswith("BRIDGE_")})
@@ -226,7 +231,7 @@ class Deployment:
 
     def _content_addressed(self, key: str, file: Path) -> Json:
         digest = hashlib.sha256(self.launcher.stack.encode() + _read_file(file)).hexdigest()[:12]
-        return {"file": str(file), "name": f"{self.launcher.stack[:40]}_{key}_{digest}"}
+        return {"file": str(file), "name": f"{name_prefix(self.launcher.stack)}{key}_{digest}"}
 
 
 def _read_file(file: Path) -> bytes:

@@ -28,11 +28,10 @@ SOCKET = f"unix://{SOCKET_PATH}"
 PYTHON = "/opt/vault-bridge/bin/python"
 _RUN = (PYTHON, "-I", "-S", "-c")
 _READ = "import sys; print(*(open(file, 'rb').read().hex() for file in sys.argv[1:]), 'end')"
-_SLEEP = "import time; time.sleep(120)"
 _CONNECT = (
     f"import socket, sys; sys.exit(socket.socket(socket.AF_UNIX).connect_ex({SOCKET_PATH!r}))"
 )
-_START_TIMEOUT = 60.0
+START_TIMEOUT = 60.0
 
 
 @contextmanager
@@ -92,6 +91,16 @@ class Engine:
     def secrets(self) -> dict[str, Json]:
         """Return all Docker secrets by name."""
         return {secret["Spec"]["Name"]: secret for secret in self.api.secrets()}
+
+    def networks_of(self, host: str) -> set[str]:
+        """Return the names of the networks on which a host name stands for a service."""
+        name, ids = host.removeprefix("tasks."), set()
+        for service in self.api.services():
+            spec = service["Spec"]
+            for network in spec["TaskTemplate"].get("Networks") or ():
+                if name in (spec["Name"], *(network.get("Aliases") or ())):
+                    ids.add(network["Target"])
+        return {network["Name"] for network in self.api.networks() if network["Id"] in ids}
 
     def config(self, service: Json | None, target: str) -> bytes | None:
         """Return the content of the Docker config that a service has at a path, if any."""
@@ -182,11 +191,11 @@ class Engine:
             usable = task.get("NodeID") == node and names.items() <= mounted.items()
             if usable and (contents := self._read_in_task(task, list(names))):
                 return contents
-        with self._temporary_service(names, node, stack, image) as temporary:
+        with self._temporary_service(names, stack, image) as temporary:
             return self._read_once_started(temporary, list(names))
 
     def _read_once_started(self, service: Json, paths: list[str]) -> dict[str, bytes]:
-        deadline, error = time.monotonic() + _START_TIMEOUT, ""
+        deadline, error = time.monotonic() + START_TIMEOUT, ""
         while not error and time.monotonic() < deadline:
             for task in self.tasks(service):
                 if contents := self._read_in_task(task, paths):
@@ -208,9 +217,26 @@ class Engine:
                     return dict(zip(paths, map(bytes.fromhex, contents), strict=True))
         return {}
 
+    def idle_task(self, image: str, seconds: int, container_fields: Json) -> Json:
+        """Return the ``TaskTemplate`` of a task that only sleeps, on this node."""
+        node = self.api.info()["Swarm"]["NodeID"]
+        return {
+            "ContainerSpec": {
+                "Image": self.api.inspect_image(image)["Id"],  # Swarm does not pull an id
+                "Command": [*_RUN, f"import time; time.sleep({seconds})"],
+                "Healthcheck": {"Test": ["NONE"]},
+                "ReadOnly": True,
+                "CapabilityDrop": ["ALL"],
+                "StopSignal": "SIGKILL",
+                **container_fields,
+            },
+            "RestartPolicy": {"Condition": "none"},
+            "Placement": {"Constraints": [f"node.id=={node}"]},
+        }
+
     @contextmanager
     def _temporary_service(
-        self, names: Mapping[str, str], node: str, stack: str, image: str
+        self, names: Mapping[str, str], stack: str, image: str
     ) -> Iterator[Json]:
         docker_secrets = self.secrets()
         if missing := sorted(set(names.values()) - docker_secrets.keys()):
@@ -222,19 +248,7 @@ class Engine:
             docker.types.SecretReference(docker_secrets[name]["ID"], name, path)
             for path, name in names.items()
         ]
-        template = {
-            "ContainerSpec": {
-                "Image": self.api.inspect_image(image)["Id"],  # Swarm does not pull an id
-                "Command": [*_RUN, _SLEEP],
-                "Secrets": references,
-                "Healthcheck": {"Test": ["NONE"]},
-                "ReadOnly": True,
-                "CapabilityDrop": ["ALL"],
-                "StopSignal": "SIGKILL",
-            },
-            "RestartPolicy": {"Condition": "none"},
-            "Placement": {"Constraints": [f"node.id=={node}"]},
-        }
+        template = self.idle_task(image, 120, {"Secrets": references})
         # With the stack's label, `docker stack rm` also removes what a killed command left.
         name = f"vault-bridge-command-{uuid.uuid4().hex[:8]}"
         service = self.api.create_service(template, name=name, labels={STACK: stack})

@@ -33,9 +33,8 @@ socket=${engine#unix://}
 remote=''
 [ "$socket" != "$engine" ] || remote=yes
 [ -n "$remote" ] || [ -w "$socket" ] || fail 4 "cannot use $socket: start Docker, or use sudo"
-bridges() {
-  docker ps -q -f status=running -f "label=com.docker.swarm.service.name=${stack}_bridge"
-}
+running() { docker ps -q -f status=running -f "label=com.docker.swarm.service.name=$1"; }
+bridges() { running "${stack}_bridge"; }
 deployed() {
   docker service inspect --format "{{with .Spec.TaskTemplate.ContainerSpec}}$1{{end}}" \
     "${stack}_bridge" 2>/dev/null || true
@@ -120,7 +119,7 @@ fi
 
 bridge=$(bridges) || fail 4 "the engine at $socket does not answer: start Docker"
 bridge=${bridge%%"$newline"*}  # the newest
-subcommand='' before='' watch='' patterns='' image=${BRIDGE_IMAGE:-}
+subcommand='' before='' watch='' patterns='' piped='' image=${BRIDGE_IMAGE:-}
 for word; do
   case $word in --*=*) before=${word%%=*} word=${word#*=} ;; esac
   case $before in
@@ -132,7 +131,7 @@ for word; do
     *) case $word in -*) ;; *) subcommand=${subcommand:-$word} ;; esac ;;
   esac
   case $word in
-    - | /dev/stdin) add -i ;;
+    - | /dev/stdin) add -i; piped=yes ;;
     --watch) watch=vault-bridge-watch-$$ ;;
     '' | -*) ;;
     *) share "$(dirname -- "$word")"
@@ -159,9 +158,10 @@ for each in $(deployed '{{range .Mounts}}{{.Source}}:{{.Target}}{{println}}{{end
 done
 case $options in *:/var/lib/vault-bridge*) ;; *) share /var/lib/vault-bridge ;; esac
 
-network=host
+network=host stand_in=''
 case $subcommand in
   check | plan | sync | adopt | notify | status | evidence | deploy)
+    [ -n "$piped" ] || stand_in=vault-bridge-command-$$-$(date +%s)  # stdin can be read only once
     [ -z "$bridge" ] || network=container:$bridge ;;  # names resolve as they do for the bridge
   run) fail 2 "the stack runs the bridge: use \`vault-bridge deploy\`" ;;
   health) [ -z "$bridge" ] || exec docker exec "$bridge" vault-bridge "$@" ;;
@@ -200,7 +200,7 @@ case $subcommand:$* in
   sync:*)  # use the guard: `sync` runs stored requests, which a compromised bridge could write
     volume=$(guards_volume)
     if [ -n "$volume" ]; then
-      docker ps -q -f status=running -f "label=com.docker.swarm.service.name=${stack}_proxy" | grep -q . ||
+      running "${stack}_proxy" | grep -q . ||
         fail 4 "\`sync\` needs the guard, and none runs on this manager: see \`docker service ps ${stack}_proxy\`"
       bridges_engine="$volume:/run/engine:ro"
       add --group-add 65532
@@ -224,6 +224,18 @@ forward() {
   exit 0
 }
 for signal in INT TERM HUP; do trap "forward $signal" "$signal"; done
+work='' has_stand_in=''
+clean_up() {
+  [ -z "$work" ] || rm -rf "$work"
+  [ -n "$has_stand_in" ] || return 0
+  docker service rm "$stand_in" >/dev/null || return 0
+  for _ in 1 2 3; do  # it may have a network of its own, which is in use for another moment
+    docker network inspect "$stand_in" >/dev/null 2>&1 || break
+    ! docker network rm "$stand_in" >/dev/null 2>&1 || break
+    sleep 1
+  done
+}
+trap clean_up EXIT
 exec 3<&0
 container() {
   docker run --rm --read-only --no-healthcheck --log-driver none --userns host \
@@ -231,18 +243,23 @@ container() {
     --user "$(id -u):$(id -g)" --group-add "$(stat -Lc %g "$socket")" --workdir "$PWD" \
     -v "$socket:/var/run/docker.sock" -v "$bridges_engine" \
     --tmpfs "/run/secrets:uid=$(id -u)" $options \
+    -e "BRIDGE_NETWORK_MODE=$network" -e "BRIDGE_STAND_IN=$stand_in" \
     -e PATH=/opt/vault-bridge/bin -e TMPDIR=/dev/shm -e "BRIDGE_IMAGE=$image" "$image" "$@" <&3 &
   wait $!
 }
 launch() {
   container "$@" && return
   code=$?
-  # Docker's own code 125: the command never started, perhaps since Swarm just stopped that bridge.
-  if [ "$code:$network" != "125:container:$bridge" ] || bridges | grep -q "$bridge"; then
+  if [ "$code:$has_stand_in" = 75: ]; then
+    # No bridge here has the networks that the command needs, so it has started a task that does.
+    has_stand_in=yes
+    network=container:$(running "$stand_in") || finish 125
+  elif [ "$code:$network" = "125:container:$bridge" ] && ! bridges | grep -q "$bridge"; then
+    network=host  # the command never started, since Swarm has just stopped that bridge
+  else
     finish "$code"
   fi
-  network=host
-  container "$@" || finish $?
+  launch "$@"
 }
 if [ "$subcommand" != deploy ]; then
   launch "$@"
@@ -251,7 +268,6 @@ fi
 
 # The image has no docker command, so a deploy has three steps: prepare, deploy, wait.
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
 add -v "$work:$work" -e "BRIDGE_DEPLOY_FOLDER=$work" -e BRIDGE_PULLED
 # The containerd image store lists an image's id as its digest, pushed or not. Only a pull, with the
 # operator's login, shows whether a registry has it.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -13,6 +13,7 @@ from bridge.model.swarm.service import GUARD
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
+from bridge.sidecar.networking import Networking, external_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +53,7 @@ class StackFile:
     proxy_socket: str | None = None
     proxy_user: str = ""
     guarded: bool = False
+    networking: Networking = field(default_factory=Networking)
 
     @property
     def publishes(self) -> bool:
@@ -93,6 +95,9 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             proxy_socket=_source_of(SOCKET_PATH, proxy.get("volumes") or ()),
             proxy_user=str(proxy.get("user", "")),
             guarded=_is_guard(proxy),
+            networking=Networking.of_compose(
+                bridge, data.get("networks") or {}, environ.get("BRIDGE_STACK", "bridge")
+            ),
         )
     except NOT_UNDERSTOOD as error:
         problem = f"{error} is not defined" if isinstance(error, KeyError) else "it is not valid"
@@ -140,8 +145,6 @@ def _environment(variables: Json | list[str]) -> dict[str, str]:
 
 
 def _secret(key: str, definition: Json, folder: Path) -> StackSecret:
-    external = definition.get("external")
-    if not external:
-        return StackSecret(key, file=folder / definition["file"])
-    named = external if isinstance(external, dict) else definition
-    return StackSecret(key, name=named.get("name") or key)
+    if name := external_name(key, definition):
+        return StackSecret(key, name=name)
+    return StackSecret(key, file=folder / definition["file"])

@@ -13,7 +13,7 @@ import click
 
 from bridge import encode
 from bridge.cli.atomic_write import is_there, put
-from bridge.cli.init import environment
+from bridge.cli.init import environment, networks
 from bridge.cli.init import stack as init_stack
 from bridge.cli.init.questions import (
     MACHINE,
@@ -29,7 +29,7 @@ from bridge.cli.shared import Options, command, print_json
 from bridge.errors import ConfigError, Problem
 
 if TYPE_CHECKING:
-    from bridge.cli.init.grant import Grant
+    from bridge.cli.init.grant import Grant, Place
     from bridge.config import Configuration
     from bridge.setup.first_config import Answers, FirstSecret
 
@@ -141,6 +141,14 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     help="Publish the status page and metrics on each manager, with a token. It needs HAProxy's"
     " image, also with --guard. Default port: 9180.",
 )
+@click.option(
+    "--network",
+    "networks",
+    multiple=True,
+    metavar="NAME",
+    help="Existing overlay network on which the bridge reaches Vault or a database. --apply then"
+    " uses $VAULT_ADDR or $BAO_ADDR, if set. May be repeated.",
+)
 @click.option("--force", is_flag=True, help="Overwrite existing files, policies and roles.")
 @click.option(
     "--apply", is_flag=True, help="Write the policies and roles to Vault, after showing them."
@@ -185,6 +193,9 @@ def init(options: Options, /, **given: Any) -> None:
 
     init_options = environment.filled(Given(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
+    stack_file = init_stack.stack_file_of(Path(options.config))
+    init_options = networks.with_networks(init_options, answers, stack_file)
+    networks.warn_of_loopback(answers)
     if init_options.existing:
         _warn_of_former_name(configuration)
     output = _output_document(
@@ -212,7 +223,7 @@ def init(options: Options, /, **given: Any) -> None:
     if options.as_json:
         print_json({"written": written} | output)
         return
-    next_steps = init_stack.next_steps(options.config, answers, launcher)
+    next_steps = init_stack.next_steps(options.config, answers, launcher, init_options.networks)
     if (
         init_options.apply
     ):  # on the stream of the progress lines: `docker run` keeps no order between two
@@ -307,6 +318,8 @@ def _with_connection_settings(answers: Answers, given: Given) -> Answers:
     keys, _ = current_engine({**os.environ, **override})
     host = keys.pop("host", answers.docker_host)
     vault = environment.connection_keys()
+    if given.networks and environment.has_another_address(answers.address):
+        vault.pop("proxy", None)  # it leads to the operator's address
     if not answers.stack:
         vault |= environment.client_certificate()
     elif environment.client_certificate() and not given.existing:
@@ -370,25 +383,35 @@ def _write_files(files: dict[Path, str], given: Given, modes: dict[Path, int]) -
 def _open_grant_for(
     configuration: Configuration, answers: Answers, given: Given, token: str
 ) -> Iterator[Grant]:
-    """Yield the pending writes to Vault, with files or Docker secrets as the credential's store."""
-    from bridge.cli.init.grant import DockerSecrets, Files, open_grant
+    """Yield the pending writes to Vault."""
+    from bridge.cli.init.grant import open_grant
+
+    vault = networks.operators_connection(configuration.settings.vault, answers, given)
+    with (
+        _open_store(configuration, answers, given) as store,
+        networks.advising_network_option(vault, answers),
+        open_grant(
+            configuration, token, store, answers.ca, force=given.force, connection=vault
+        ) as grant,
+    ):
+        yield grant
+
+
+@contextmanager
+def _open_store(configuration: Configuration, answers: Answers, given: Given) -> Iterator[Place]:
+    """Yield the files or the Docker secrets that get the bridge's credential."""
+    from bridge.cli.init.grant import DockerSecrets, Files
     from bridge.cli.init.questions import credential_files
     from bridge.keys.values import docker_host
     from bridge.model.configuration.settings import DockerSettings
     from bridge.servers.swarm import Swarm
     from bridge.setup.stack import PREFIX, docker_secrets
 
-    if answers.stack:  # the bridge's client certificate exists only in its tasks
-        certificate, settings = environment.client_certificate(), configuration.settings
-        cert, key = certificate.get("cert_file", ""), certificate.get("key_file", "")
-        vault = replace(settings.vault, cert_file=cert, key_file=key)
-        configuration = replace(configuration, settings=replace(settings, vault=vault))
     if not given.to_docker_secrets:
         names = {part: Path(answers.folder) / part for part in ("role_id", "secret_id")}
         if not answers.stack:
             names |= credential_files(configuration.settings.vault.auth)
-        with open_grant(configuration, token, Files(names), answers.ca, force=given.force) as grant:
-            yield grant
+        yield Files(names)
         return
     if not answers.stack:
         raise click.UsageError("--docker-secrets needs --run-as stack")
@@ -397,9 +420,7 @@ def _open_grant_for(
     except ValueError as error:
         raise click.UsageError(f"--docker-host: {error}") from None
     with closing(Swarm(DockerSettings(host, plaintext=False, **answers.docker_tls))) as swarm:
-        store = DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
-        with open_grant(configuration, token, store, answers.ca, force=given.force) as grant:
-            yield grant
+        yield DockerSecrets(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
 
 
 def _confirm_write(grant: Grant, given: Given) -> bool:
@@ -427,7 +448,9 @@ def _output_document(
     if answers.stack:
         prefix = given.docker_prefix or PREFIX
         output["docker_secrets"] = list(secret_commands(answers, prefix))
-        output["stack"] = stack(answers, prefix, Path(config).name, guard=given.guard)
+        output["stack"] = stack(
+            answers, prefix, Path(config).name, guard=given.guard, networks=given.networks
+        )
     return output
 
 

@@ -69,6 +69,17 @@ def connection_keys() -> dict[str, str]:
     return {key: settings[key] for key in ("tls_server_name", "proxy") if key in settings}
 
 
+def has_another_address(address: str) -> bool:
+    """Return whether the operator's variables name an address, and not this one."""
+    return _variables().settings.get("address", address).rstrip("/") != address.rstrip("/")
+
+
+def without_unused_agent() -> dict[str, str]:
+    """Return the environment without an agent's address, if it has the server's too."""
+    unused = _variables().unused_address
+    return {name: value for name, value in os.environ.items() if name != unused}
+
+
 def client_certificate() -> dict[str, str]:
     """Return the files of the operator's client certificate as keys below ``vault``."""
     settings = _variables().settings

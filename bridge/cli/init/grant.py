@@ -22,6 +22,7 @@ from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
+    from bridge.model.configuration.settings import VaultSettings
     from bridge.report.policy.hcl import VaultWrite
     from bridge.servers.swarm import Swarm
     from bridge.servers.vault.admin import Admin
@@ -176,13 +177,20 @@ class Grant:
 
 @contextmanager
 def open_grant(
-    configuration: Configuration, token: str, store: Place, ca: str, *, force: bool
+    configuration: Configuration,
+    token: str,
+    store: Place,
+    ca: str,
+    *,
+    force: bool,
+    connection: VaultSettings | None = None,
 ) -> Iterator[Grant]:
     """Compare the wanted policies and roles with Vault's, and yield the pending writes.
 
     Args:
         ca: File on this machine with Vault's private CA; empty if there is none.
         force: Whether to overwrite policies and roles that differ.
+        connection: How this command reaches Vault; by default as the bridge does.
 
     Raises:
         Differs: Something differs in Vault, or an existing credential belongs to another role.
@@ -193,7 +201,8 @@ def open_grant(
 
     vault = configuration.settings.vault
     role = login_role(vault) if vault.auth.secret_id else ""
-    with _advising_ca_option(ca), closing(Admin(replace(vault, ca_file=ca), token)) as admin:
+    connection = connection or replace(vault, ca_file=ca)
+    with _advising_ca_option(ca), closing(Admin(connection, token)) as admin:
         wanted = writes(configuration.desired, vault)
         new, existing = _compare_with_vault(admin, wanted)
         missing = _missing_parts(admin, role, store, force=force) if role else ()

@@ -60,6 +60,7 @@ class Given:
     image: str = ""
     stack_name: str = ""
     guard: bool = False
+    networks: tuple[str, ...] = ()
 
     @property
     def writes_stack(self) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -36,9 +36,13 @@ def launcher_for(config: Path, answers: Answers, given: Given) -> Launcher | Non
         raise click.UsageError("--write-stack, --guard and --publish need --run-as stack")
     if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
         raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
-    file = config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
     name = stack_name(config, answers, given)
-    return Launcher(config, file, name, given.image or _own_image(answers))
+    return Launcher(config, stack_file_of(config), name, given.image or _own_image(answers))
+
+
+def stack_file_of(config: Path) -> Path:
+    """Return the stack file that belongs to a configuration."""
+    return config.with_suffix(".stack.yml" if config.suffix == ".yml" else ".yml")
 
 
 def stack_name(config: Path, answers: Answers, given: Given) -> str:
@@ -117,7 +121,10 @@ def files(
     prefix = given.docker_prefix or PREFIX
     # A stack that is written again, as for --publish, must not lose its guard unnoticed.
     guard = given.guard or has_guard(file)
-    text = stack(answers, prefix, launcher.config.name, guard=guard, port=answers.publish or None)
+    port = answers.publish or None
+    text = stack(
+        answers, prefix, launcher.config.name, guard=guard, port=port, networks=given.networks
+    )
     contents = {file: text}
     if not guard:
         contents[folder / "haproxy.cfg"] = haproxy()
@@ -137,7 +144,9 @@ def files(
     return contents, {launcher.file: MODE, token: 0o600}
 
 
-def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iterator[str]:
+def next_steps(
+    config: str, answers: Answers, launcher: Launcher | None, networks: Sequence[str] = ()
+) -> Iterator[str]:
     """Yield the closing lines of `init`."""
     from bridge.sidecar.publishing import TOKEN
 
@@ -152,8 +161,9 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:
-        yield f"  {program} init --existing --guard"
-        yield f"  or, behind HAProxy: {program} init --existing --write-stack"
+        options = "".join(f" --network {encode.shell(name)}" for name in networks)
+        yield f"  {program} init --existing --guard{options}"
+        yield f"  or, behind HAProxy: {program} init --existing --write-stack{options}"
     else:
         yield from (f"  {program} check", f"  {program} run")
 

@@ -30,6 +30,7 @@ class Finding:
             the configuration.
         missing: The rules that Vault's policy lacks; by default those that the message lists.
         cause: A key that findings share if one fault causes them, although their messages differ.
+        unreachable: The host that gave no answer, if that is the finding.
     """
 
     level: Level
@@ -39,6 +40,7 @@ class Finding:
     place: tuple[str, int] | None = None
     missing: tuple[Rule, ...] = field(default=(), kw_only=True, compare=False)
     cause: str | None = field(default=None, kw_only=True, compare=False)
+    unreachable: str | None = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:
         if isinstance(self.message, _WithRules):

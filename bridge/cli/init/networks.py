@@ -1,0 +1,101 @@
+"""`init --network`: the bridge and the operator may reach Vault by different ways."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+import click
+
+from bridge.cli.init import environment
+from bridge.cli.output import say
+from bridge.errors import ConfigError, VaultUnreachable
+
+if TYPE_CHECKING:
+    from bridge.cli.init.questions import Given
+    from bridge.model.configuration.settings import VaultSettings
+    from bridge.setup.first_config import Answers
+
+
+def with_networks(given: Given, answers: Answers, stack_file: Path) -> Given:
+    """Return the options with all external networks of the bridge. Raises ``click.UsageError``."""
+    if not answers.stack:
+        if given.networks:
+            raise click.UsageError("--network needs --run-as stack")
+        return given
+    for name in given.networks:
+        if name in ("host", "none", "bridge", "ingress") or not _NAME.fullmatch(name):
+            raise click.UsageError(
+                f"--network: {name!r} is no overlay network for services; see `docker network ls`"
+            )
+    present: tuple[str, ...] = ()
+    if given.existing and stack_file.exists():
+        # A stack that is written again, as for --publish, must not lose its way to Vault.
+        present = _external_networks(stack_file)
+        if set(given.networks) - set(present) and not (given.force and given.writes_stack):
+            raise click.UsageError(
+                f"--network rewrites {stack_file}: save your edits, and add --write-stack --force"
+            )
+    return replace(given, networks=tuple(dict.fromkeys((*present, *given.networks))))
+
+
+_NAME = re.compile(r"[a-zA-Z0-9][\w.-]*", re.ASCII)
+
+
+def _external_networks(stack_file: Path) -> tuple[str, ...]:
+    from bridge.sidecar.stack_file import read_stack
+
+    with suppress(ConfigError):  # `init` is also the way to replace a broken file
+        return read_stack(stack_file, {**os.environ, "BRIDGE_IMAGE": "any"}).networking.external
+    return ()
+
+
+def warn_of_loopback(answers: Answers) -> None:
+    """Warn of an address that works for `init`, and that `deploy` will refuse."""
+    from bridge.sidecar.checks import LOOPBACK_ADVICE, is_own_container
+
+    if answers.stack and is_own_container(urlsplit(answers.address).hostname or ""):
+        say(f"Warning: the bridge will not reach {answers.address}: {LOOPBACK_ADVICE}.", err=True)
+
+
+def operators_connection(vault: VaultSettings, answers: Answers, given: Given) -> VaultSettings:
+    """Return the settings with which `init` itself reaches Vault."""
+    from bridge.keys.vault_variables import vault_from_environment
+
+    vault = replace(vault, ca_file=answers.ca)
+    if not answers.stack:
+        return vault
+    certificate = environment.client_certificate()  # the bridge's exists only in its tasks
+    cert, key = certificate.get("cert_file", ""), certificate.get("key_file", "")
+    vault = replace(vault, cert_file=cert, key_file=key)
+    if not (given.networks and environment.has_another_address(answers.address)):
+        return vault
+    own = vault_from_environment(environment.without_unused_agent())
+    say(f"Vault: reached at {own.address}; the bridge will use {vault.address}", err=True)
+    if own.ca_file and Path(own.ca_file).exists():
+        vault = replace(vault, ca_file=own.ca_file)
+    return replace(vault, address=own.address, proxy=own.proxy, tls_server_name=own.tls_server_name)
+
+
+@contextmanager
+def advising_network_option(vault: VaultSettings, answers: Answers) -> Iterator[None]:
+    """Replace the advice to correct ``vault.address``, which may be right inside the swarm."""
+    try:
+        yield
+    except VaultUnreachable as error:
+        if "vault.address" not in error.hint or not answers.stack:
+            raise
+        if vault.address.rstrip("/") != answers.address.rstrip("/"):
+            error.hint = error.hint.replace("`vault.address`", "$VAULT_ADDR")
+        else:
+            error.hint += (
+                ". If Vault is a service of the swarm, name its network with --network, and set"
+                " $VAULT_ADDR to its published port"
+            )
+        raise

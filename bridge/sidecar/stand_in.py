@@ -1,0 +1,120 @@
+"""Moves a command of the launcher into the networks that the bridge has, or will have.
+
+Only tasks can join an overlay network that is not attachable, so a command shares the network of a
+local task. That is a bridge, if one has the wanted networks. Otherwise the command starts an idle
+service as a stand-in, and exits. The launcher repeats it there, and then removes the stand-in.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from contextlib import ExitStack, suppress
+
+import docker
+
+from bridge.errors import ConfigError, Problem, SwarmRefused
+from bridge.model.swarm.service import STACK
+from bridge.model.text.masking import mask_engine_text
+from bridge.sidecar.engine import START_TIMEOUT, Engine, Json, container_of
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.networking import Networking
+
+REPEAT = 75
+"""The exit code that tells the launcher to repeat the command beside the stand-in."""
+
+_LIFETIME = 86_400
+"""Seconds after which a stand-in exits, in case its launcher was killed."""
+
+
+def stand_in_name() -> str | None:
+    """Return the launcher's name for a stand-in; None if it cannot repeat this command."""
+    return os.environ.get("BRIDGE_STAND_IN") or None
+
+
+def join_networks(engine: Engine, launcher: Launcher, wanted: Networking) -> None:
+    """Return if this command has the wanted networks, or cannot get them; else exit to repeat it.
+
+    Raises:
+        ConfigError: An external network does not exist.
+        SwarmRefused: The stand-in does not start.
+    """
+    name, services = stand_in_name(), engine.services(launcher.stack)
+    if name is None or name in services:
+        return
+    bridge = _borrowed_task(engine, services.get(launcher.service))
+    if bridge and Networking.of_task(bridge) == wanted:
+        return
+    _start(engine, launcher, wanted, name)
+    sys.exit(REPEAT)
+
+
+def join_deployed_networks(engine: Engine, launcher: Launcher, service: Json) -> None:
+    """Do as ``join_networks`` for the running stack, on a manager that has no bridge."""
+    tasks = engine.tasks(service)
+    if tasks and not _borrowed_task(engine, service):
+        join_networks(engine, launcher, Networking.of_task(tasks[-1]))
+
+
+def _borrowed_task(engine: Engine, service: Json | None) -> Json | None:
+    """Return the task of a service whose network this command shares, if any."""
+    _, _, container = os.environ.get("BRIDGE_NETWORK_MODE", "").partition("container:")
+    if not (container and service):
+        return None
+    return next((t for t in engine.tasks(service) if container_of(t).startswith(container)), None)
+
+
+def _start(engine: Engine, launcher: Launcher, wanted: Networking, name: str) -> None:
+    existing = {
+        network["Name"]: network
+        for network in engine.api.networks()
+        if network["Scope"] == "swarm" or network["Name"] in ("host", "bridge")
+    }
+    _require_external(wanted, existing, launcher)
+    networks = sorted(wanted.networks & existing.keys())
+    labels = {STACK: launcher.stack}  # so `docker stack rm` removes what a killed launcher left
+    with ExitStack() as undo:
+        is_isolated = all(existing[network].get("Internal") for network in networks)
+        if is_isolated and wanted.networks - existing.keys():
+            # The stack's own network, which leads out of the swarm, comes with the first deploy.
+            engine.api.create_network(name, driver="overlay", labels=labels)
+            undo.callback(_remove_network, engine, name)
+            networks.append(name)
+        template = engine.idle_task(launcher.image, _LIFETIME, wanted.container_fields())
+        template["Networks"] = [{"Target": network} for network in networks]
+        service = engine.api.create_service(
+            template, name=name, labels=labels, endpoint_spec={"Mode": "dnsrr"}
+        )
+        undo.callback(engine.api.remove_service, service["ID"])
+        _wait_until_running(engine, service)
+        undo.pop_all()
+
+
+def _require_external(wanted: Networking, existing: Json, launcher: Launcher) -> None:
+    if missing := [name for name in wanted.external if name not in existing]:
+        message = (
+            f"the swarm has no network {', '.join(missing)}: use a name that"
+            " `docker network ls -f scope=swarm` lists, or create it"
+        )
+        raise ConfigError((Problem(str(launcher.stack_file), 0, "networks", message),))
+
+
+def _remove_network(engine: Engine, name: str) -> None:
+    time.sleep(1)  # Swarm refuses until it has told the removed service's task to stop
+    with suppress(docker.errors.APIError):
+        engine.api.remove_network(name)
+
+
+def _wait_until_running(engine: Engine, service: Json) -> None:
+    deadline, error = time.monotonic() + START_TIMEOUT, ""
+    while not error and time.monotonic() < deadline:
+        for task in engine.tasks(service):
+            if task["Status"]["State"] == "running":
+                return
+            error = mask_engine_text(task["Status"].get("Err", ""))
+        time.sleep(0.1)
+    raise SwarmRefused(
+        f"no task with the bridge's networks starts on this node ({error or 'timed out'})",
+        hint="use a manager whose availability is `active`",
+    )

@@ -1,0 +1,21 @@
+"""The Docker configs that `deploy` removes."""
+
+from unittest.mock import Mock
+
+from bridge.sidecar.former_configs import own_configs, remove_unused
+
+
+def spec(config):
+    return {"TaskTemplate": {"ContainerSpec": {"Configs": [{"ConfigID": config}]}}}
+
+
+def test_only_its_own_unused_configs_are_removed():
+    present, previous, unused = (f"b_bridge_{digit * 12}" for digit in "abc")
+    names = present, previous, unused, "b_notes", "b_notes_0123456789ab"
+    engine = Mock()
+    engine.api.configs.return_value = [{"ID": name, "Spec": {"Name": name}} for name in names]
+    plugin = {"Spec": {"TaskTemplate": {}}}
+    service = {"Spec": spec(present), "PreviousSpec": spec(previous)}
+    engine.api.services.return_value = [plugin, service]
+    remove_unused(engine, own_configs(engine, "b"))
+    engine.api.remove_config.assert_called_once_with(unused)
