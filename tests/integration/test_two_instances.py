@@ -45,6 +45,7 @@ def _set_up(vault: VaultServer, folder: Path, text: str, more: str = "", code: i
     (folder / "bridge.yaml").write_text(text)
     access = {"VAULT_ADDR": vault.address, "VAULT_TOKEN": vault.token}
     environ = {**os.environ, **access, "PATH": tools(folder)}
+    environ["DOCKER_HOST"] = f"unix://{folder}/none.sock"
     write = "vault-bridge -c bridge.yaml policy --commands > setup.sh"
     return bash(f"set -e; {write}; sh setup.sh {more} 2>&1", folder, environ, code)
 

@@ -4,6 +4,7 @@ import socket
 import ssl
 import threading
 from contextlib import suppress
+from importlib import import_module
 
 from click.testing import CliRunner
 
@@ -35,7 +36,8 @@ def test_init_advises_its_own_option_for_an_untrusted_ca(tmp_path):
     assert str(result.exception).endswith("give the file of its CA with --ca")
 
 
-def test_a_command_that_only_reads_logs_no_warning_of_the_configuration(tmp_path):
+def test_a_command_that_only_reads_logs_no_warning_of_the_configuration(tmp_path, monkeypatch):
+    monkeypatch.setattr(import_module("bridge.cli.policy"), "_read_swarm", lambda _: None)
     assert run(tmp_path, "init", "--address", "http://vault.example.net").exit_code == 0
     result = run(tmp_path, "policy")
     assert (result.exit_code, result.stderr) == (0, "")

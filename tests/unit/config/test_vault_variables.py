@@ -36,7 +36,8 @@ def config(tmp_path):
         vault["auth"] = {"method": "token", "token_file": "/token"}
         secrets = {"db": {"kv": {"mount": "secret", "path": "db", "field": "password"}}}
         file = tmp_path / "bridge.yaml"
-        file.write_text(yaml.safe_dump({"vault": vault, "secrets": secrets}))
+        docker = {"host": f"unix://{tmp_path}/none.sock"}
+        file.write_text(yaml.safe_dump({"vault": vault, "docker": docker, "secrets": secrets}))
         return str(file)
 
     return write

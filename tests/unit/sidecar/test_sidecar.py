@@ -6,6 +6,7 @@ import os
 import socket
 import stat
 import subprocess
+from importlib import import_module
 from unittest.mock import Mock
 
 import pytest
@@ -32,7 +33,8 @@ def init(folder, *words):
 
 
 @pytest.mark.parametrize(("words", "ttl"), [((), "0s"), (("--secret-id-ttl", "32d"), "768h")])
-def test_a_later_policy_keeps_the_lifetime_of_the_login(tmp_path, words, ttl):
+def test_a_later_policy_keeps_the_lifetime_of_the_login(tmp_path, words, ttl, monkeypatch):
+    monkeypatch.setattr(import_module("bridge.cli.policy"), "_read_swarm", lambda _: None)
     assert init(tmp_path, *words).exit_code == 0
     result = CliRunner().invoke(cli, ["-c", f"{tmp_path}/bridge.yaml", "policy", "--commands"])
     assert f"secret_id_ttl={ttl}" in result.stdout
