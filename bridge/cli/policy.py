@@ -2,10 +2,26 @@
 
 from __future__ import annotations
 
+import os
+import time
+from contextlib import closing
+from typing import TYPE_CHECKING
+
 import click
 
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
+from bridge.errors import BridgeError
+
+if TYPE_CHECKING:
+    from bridge.config import Configuration
+    from bridge.model.swarm.view import SwarmView
+    from bridge.model.vault.policy_rule import Rule
+
+_WITHOUT_SWARM = (
+    "The swarm cannot be read from here. If it still has a credential of a removed entry, print the"
+    " policy on a manager: this one may lack the rights to renew and revoke that credential."
+)
 
 
 @command
@@ -44,6 +60,9 @@ def policy(
     credentials need a second policy, for the tokens that hold their leases. A pipeline that writes
     such credentials into KV needs its own policy.
 
+    It reads the swarm, to keep the rights for renewing and revoking the credentials of removed
+    entries. Without the swarm it keeps only those for leases, if `vault.custody` is set.
+
     `--commands` prints a shell script with the policies, the token role and the role that the
     bridge logs in as. It changes nothing itself: save the script, review it, and run it with `sh`
     as an administrator of Vault. They are all called `swarm-bridge`, or `swarm-bridge-INSTANCE` if
@@ -64,8 +83,10 @@ def policy(
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
+    is_for_others = (custody or pipeline or reader or requester) and not (only or options.as_json)
+    kept = [] if is_for_others else _kept_rules(configuration, warns=only)
     bridge_parts, reader_parts = (
-        written.policy_parts(desired, vault),
+        written.policy_parts(desired, vault, kept),
         written.reader_parts(desired, vault),
     )
     custody_parts = {written.custody_name(vault): written.custody_hcl(desired, vault)}
@@ -74,13 +95,13 @@ def policy(
     if options.as_json:
         all_parts = bridge_parts | custody_parts | pipeline_parts | reader_parts | requester_parts
         policies = {name: hcl for name, hcl in all_parts.items() if hcl}
-        print_json({"policies": policies, "commands": list(written.commands(desired, vault))})
+        print_json({"policies": policies, "commands": list(written.commands(desired, vault, kept))})
     elif only and (reader or requester or part):
         raise click.UsageError(
             "--commands sets up the bridge itself: omit --reader, --requester and --part"
         )
     elif only:
-        click.echo(script(desired, vault), nl=False)
+        click.echo(script(desired, vault, kept), nl=False)
     elif custody:
         _print_policy(custody_parts, part, "custody tokens")
     elif pipeline:
@@ -91,6 +112,44 @@ def policy(
         _print_policy(requester_parts, part, "`vault.requests`")
     else:
         _print_policy(bridge_parts, part)
+
+
+def _kept_rules(configuration: Configuration, *, warns: bool) -> list[Rule]:
+    """Return the rules for credentials in the swarm that no entry covers, and say so on stderr.
+
+    Args:
+        warns: Whether to warn if the swarm cannot be read.
+    """
+    from bridge.report.policy.kept import kept_rules
+    from bridge.report.policy.rules import held_lease_rules
+
+    desired, settings = configuration.desired, configuration.settings
+    view = _read_swarm(configuration)
+    if view is None:
+        if warns:
+            say(_WITHOUT_SWARM, err=True)
+        return list(held_lease_rules(settings.vault)) if settings.vault.custody else []
+    by_name = kept_rules(desired, settings.vault, view)
+    if by_name:
+        names = ", ".join(sorted(by_name))
+        say(f"The policy keeps the rights for {names}, which the swarm still has.", err=True)
+    return [rule for name in sorted(by_name) for rule in by_name[name]]
+
+
+def _read_swarm(configuration: Configuration) -> SwarmView | None:
+    docker = configuration.settings.docker
+    socket = docker.host.removeprefix("unix://")
+    if socket != docker.host and not os.access(socket, os.W_OK):
+        return None  # as on the machine of Vault's administrator, which is spared the imports
+
+    from bridge.observe.swarm.read import look_at_swarm
+    from bridge.servers.swarm import Swarm
+
+    try:
+        with closing(Swarm(docker)) as swarm:
+            return look_at_swarm(swarm, configuration.desired.instance, time.time())
+    except BridgeError:
+        return None
 
 
 def _print_policy(hcl_by_name: dict[str, str], number: int | None, needs: str = "") -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from bridge import encode
@@ -129,6 +129,11 @@ def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ..
         return lease_rules(vault)
     if not any(secret.content.lease for secret in desired.secrets):
         return ()
+    return held_lease_rules(vault)
+
+
+def held_lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the rules for renewing and revoking leases that exist already."""
     return tuple(rule for rule in lease_rules(vault) if not rule.path.startswith(_CREATE))
 
 
@@ -138,8 +143,12 @@ def creds_rules(desired: Desired) -> tuple[Rule, ...]:
     return tuple(rule for source in sources for rule in kind_of(source).custody_rules(source))
 
 
-def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return all rules for the bridge's token with a configuration, each path once, in order."""
+def rules_of(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> tuple[Rule, ...]:
+    """Return all rules for the bridge's token with a configuration, each path once, in order.
+
+    Args:
+        kept: Further rules, for credentials in the swarm: see ``kept_rules``.
+    """
     secrets = {secret.source for secret in desired.secrets}
     secrets.update(tree.place for tree in desired.trees)
     rules: list[Rule] = []
@@ -154,7 +163,7 @@ def rules_of(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
     rules += trigger_rules(vault)
     rules += reading_rules(desired.instance, vault)
     leases = needed_lease_rules(desired, vault)
-    rules += leases
+    rules += (*leases, *kept)
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if leases else None
     rules += (role,) if role else ()
@@ -167,16 +176,18 @@ def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
     return policy_text(_header(desired, vault, vault.policy), rules_of(desired, vault))
 
 
-def policy_parts(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+def policy_parts(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
+) -> dict[str, str]:
     """Return the policies of the bridge's token by name: one, unless that is too large for Vault.
 
     Raises ``NoPolicy``.
     """
-    rules = rules_of(desired, vault)
+    rules = rules_of(desired, vault, kept)
     parts = split(rules)
     if len(parts) > 1:
         # A token from before the split has only the first part. It must still keep leases alive.
-        vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault)}
+        vital = {*own_rules(vault), *lease_rules(vault), *signing_rules(vault), *kept}
         vital.update(creds_rules(desired), *(rules_for(s) for s in desired.sources if s.leased))
         parts = split(tuple(sorted(rules, key=lambda rule: rule not in vital)))
     return _named_parts(vault.policy, parts, lambda name: _header(desired, vault, name))
@@ -218,10 +229,10 @@ def _named_parts(
     return {name: policy_text(header(name), part) for name, part in zip(names, parts, strict=True)}
 
 
-def policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+def policies(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> dict[str, str]:
     """Return all policies that the bridge needs by name, including that of custody tokens."""
     custody = custody_hcl(desired, vault)
-    return policy_parts(desired, vault) | ({custody_name(vault): custody} if custody else {})
+    return policy_parts(desired, vault, kept) | ({custody_name(vault): custody} if custody else {})
 
 
 def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
@@ -276,15 +287,15 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
     return policy_text(head, rules)
 
 
-def commands(desired: Desired, vault: VaultSettings) -> tuple[str, ...]:
+def commands(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> tuple[str, ...]:
     """Return the commands that write the policy, and create a login with it."""
-    names = list(policy_parts(desired, vault))
+    names = list(policy_parts(desired, vault, kept))
     first = (
         f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
         for n, name in enumerate(names, 1)
     )
     custody = _custody_commands(vault) if vault.custody and creds_rules(desired) else ()
-    return *namespace_commands(vault), *first, *custody, login_command(desired, vault)
+    return *namespace_commands(vault), *first, *custody, login_command(desired, vault, kept)
 
 
 def namespace_commands(vault: VaultSettings) -> tuple[str, ...]:
@@ -331,12 +342,14 @@ def login_role(vault: VaultSettings) -> str:
     return vault.auth.role_path(vault.policy)
 
 
-def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
+def _login_fields(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
+) -> dict[str, str]:
     """Return the fields that the bridge's role needs with any method."""
     # Without a custody token role, the bridge's own logins own the leases and must not expire.
     is_periodic = bool(creds_rules(desired)) and vault.custody is None
     return {
-        "token_policies": ",".join(policy_parts(desired, vault)),
+        "token_policies": ",".join(policy_parts(desired, vault, kept)),
         "token_no_default_policy": "true",
         "token_type": "service",
         **({"token_period": _PERIOD_WITH_LEASES} if is_periodic else {"token_ttl": "20m"}),
@@ -344,9 +357,9 @@ def _login_fields(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     }
 
 
-def login_command(desired: Desired, vault: VaultSettings) -> str:
+def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return the command that creates the bridge's role, or its token."""
-    fields = _login_fields(desired, vault)
+    fields = _login_fields(desired, vault, kept)
     if not vault.auth.logs_in:
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
         period = _PERIOD_WITH_LEASES if creds_rules(desired) else "24h"

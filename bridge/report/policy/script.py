@@ -5,11 +5,12 @@ It never takes a role away from another bridge: that one would lose its rights a
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from bridge import encode
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import NAME, VaultSettings, name_in_vault
+from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import NoPolicy
 from bridge.report.policy.rules import (
     creds_rules,
@@ -43,13 +44,13 @@ check_role() {
 }"""
 
 
-def script(desired: Desired, vault: VaultSettings) -> str:
+def script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return the script, for somebody to review and then run.
 
     It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
     the method if it is missing. It creates no secret id. Raises ``NoPolicy``.
     """
-    by_name = policies(desired, vault)
+    by_name = policies(desired, vault, kept)
     roles = dict(_roles(desired, vault))
     for path in roles:
         if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
@@ -73,7 +74,7 @@ def script(desired: Desired, vault: VaultSettings) -> str:
         lines += ["", f"vault policy write {name} - <<'HCL'", f"{hcl}HCL"]
     if vault.custody and creds_rules(desired):
         lines += ["", token_role_command(vault)]
-    lines += _login(desired, vault)
+    lines += _login(desired, vault, kept)
     if by_name.keys() - {vault.policy, custody_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
     return "\n".join(lines) + "\n"
@@ -88,9 +89,9 @@ def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
         yield login_role(vault), f"token_policies {vault.policy}"
 
 
-def _login(desired: Desired, vault: VaultSettings) -> Iterator[str]:
+def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iterator[str]:
     """Yield the commands for the role that the bridge logs in as."""
-    command, role = login_command(desired, vault), login_role(vault)
+    command, role = login_command(desired, vault, kept), login_role(vault)
     if not vault.auth.secret_id:
         yield from ("", *([_BIND] if role else []), command)
         return

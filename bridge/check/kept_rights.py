@@ -1,0 +1,29 @@
+"""Checks that the bridge may still renew and revoke the credentials of removed entries."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.errors import BridgeError
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.reporting.findings import Finding
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.report.policy.kept import kept_rules
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+from bridge.sources.checks import check_rules
+
+
+def check_kept_rights(
+    vault: Vault, swarm: Swarm, desired: Desired, settings: VaultSettings, now: float
+) -> Iterator[Finding]:
+    """Report each right that a credential in the swarm needs, although no entry does."""
+    try:
+        view = look_at_swarm(swarm, desired.instance, now)
+    except BridgeError:
+        return  # reported by the check of the swarm
+    for name, rules in kept_rules(desired, settings, view).items():
+        # Without its role, only the maximum expiry of a credential is unknown.
+        if writes := tuple(rule for rule in rules if "update" in rule.capabilities):
+            yield from check_rules(vault, f"Docker secret {name}", writes)

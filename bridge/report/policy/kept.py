@@ -1,0 +1,56 @@
+"""The rules that credentials in the swarm still need after their entry was removed or changed.
+
+They follow from labels, which the bridge itself can write. So the rules that read a value, issue
+a credential or rotate a password are left out.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.source import Source
+from bridge.report.policy.rules import held_lease_rules, rules_of
+from bridge.sources.kinds import kind_of
+
+_ROLE_PATHS = re.compile(r".+/(roles?|static-roles|issuer)/[^/]+|sys/mounts/.+/tune")
+"""The API paths that show the lifetimes of a role or an issuer."""
+
+
+def kept_rules(
+    desired: Desired, vault: VaultSettings, swarm: SwarmView
+) -> dict[str, tuple[Rule, ...]]:
+    """Return the rules that the configuration's own lack, by the Docker secret that needs them."""
+    granted = {rule.path for rule in rules_of(desired, vault)}
+    configured = {secret.name: secret.source for secret in desired.secrets}
+    by_name = {}
+    for version in swarm.mirrors:
+        source = version.identity.source
+        if version.instance != desired.instance or source.namespace != vault.namespace:
+            continue
+        if source.leased and configured.get(version.secret) == source:
+            continue  # its entry decides, as on `revoke`
+        needed = _rules_of_credential(version, vault)
+        if lacking := tuple(r for r in needed if r.path not in granted and not r.problem):
+            by_name[version.docker_name] = lacking
+    return by_name
+
+
+def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterable[Rule]:
+    if version.leased is None or version.leased.ended:
+        return ()
+    if role := version.lease_role:
+        return *_harmless_rules(role), *held_lease_rules(vault)
+    return _harmless_rules(version.identity.source)
+
+
+def _harmless_rules(source: Source) -> Iterator[Rule]:
+    for rule in kind_of(source).rules(source):
+        reads_role = rule.capabilities == ("read",) and _ROLE_PATHS.fullmatch(rule.path)
+        if reads_role or rule.path == f"{source.mount}/revoke":
+            yield rule
