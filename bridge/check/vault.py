@@ -230,6 +230,8 @@ def _check_credential(vault: Vault, settings: VaultSettings, now: float) -> Iter
 def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
     try:
         end = vault.token_end()
+        if end is None:
+            yield from _check_hidden_maximum(vault.own_token())
     except VaultError:
         return  # reported above
     if end is None or end.at - now >= CREDENTIAL_SOON:
@@ -240,6 +242,16 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
         yield Finding(Level.NOTE, "vault", f"{message} unless an agent replaces it, {remedy}")
     else:
         yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
+
+
+def _check_hidden_maximum(token: Mapping[str, Any]) -> Iterator[Finding]:
+    """Note that a token of a periodic token role may have an end that no lookup shows."""
+    if token.get("role") and token.get("expire_time"):
+        message = (
+            "the bridge's token expires if its token role has a `token_explicit_max_ttl`, which"
+            f" shows only in its last period: see `vault read auth/token/roles/{token['role']}`"
+        )
+        yield Finding(Level.NOTE, "vault", message)
 
 
 def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:

@@ -111,6 +111,7 @@ class Loop:
         self._publish = publish or (lambda _: None)
         self._credential_lookup_due = 0.0 if configuration.settings.http else inf
         self._credential_expiry: float | None = None
+        self._is_token_ending = False
         self._event_pace = EventPace()
         self._resumed_at = self._clock.boot()
         self._failures = 0
@@ -287,11 +288,17 @@ class Loop:
         If Vault does not answer, the cached value stays in use.
         """
         now = self._clock.boot()
+        if self._is_token_ending != self._wiring.vault.is_token_ending:
+            # Its last period may be shorter than an hour; or a fresh token has replaced it.
+            self._is_token_ending = not self._is_token_ending
+            self._credential_lookup_due = now
         if now >= self._credential_lookup_due and not words_of_vault(world.vault):
             self._credential_lookup_due = now + CREDENTIAL_AGAIN
             with suppress(Cancelled, VaultError):
                 self._credential_expiry = self._wiring.vault.credential_end()
                 self._credential_lookup_due = now + CREDENTIAL_LOOK
+                if self._is_token_ending and self._credential_expiry is not None:
+                    self._lifecycle.log_token_end(self._credential_expiry)
         return self._credential_expiry
 
     def sync(

@@ -90,6 +90,32 @@ def test_check_status_and_the_metric_show_a_token_near_its_end(lab: Lab, policy:
     assert [finding["level"] for finding in _vault_findings(lab)] == ["ok"]
 
 
+def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) -> None:
+    role = f"auth/token/roles/{lab.name('capped')}"
+
+    def new_token(period: str) -> None:
+        lab.vault.put(
+            role, allowed_policies=[policy], token_period=period, token_explicit_max_ttl="2h"
+        )
+        created = lab.vault.put(role.replace("/roles/", "/create/"), policies=[policy])
+        lab.token_file.write_text(created["auth"]["client_token"])
+
+    new_token("1h")
+    (note,) = (f for f in _vault_findings(lab) if f["level"] != "ok")
+    assert role in note["message"]
+    port = free_port()
+    lab.settings(http={"listen": f"127.0.0.1:{port}"})
+    bridge = lab.start()
+    bridge.wait_for("mirrored")
+    metric = "\nvault_bridge_credential_expires_timestamp_seconds "
+    assert metric not in _metrics(port)
+
+    new_token("12s")
+    lab.vault.put(role, token_period="3h")  # the next renewal reaches the maximum
+    bridge.wait_for("token_ending")
+    eventually(lambda: metric in _metrics(port))
+
+
 def test_the_short_token_of_an_agent_raises_no_lasting_alarm(lab: Lab, policy: str) -> None:
     assert _hours_left(lab, _login(lab, policy, token_ttl="20m", token_max_ttl="2h")) is None
     assert {finding["level"] for finding in _vault_findings(lab)} == {"ok", "note"}

@@ -190,6 +190,11 @@ class Vault:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
         return self._session.aside(self._login.credential_end)
 
+    @property
+    def is_token_ending(self) -> bool:
+        """Whether a renewal of the token in a file was cut short."""
+        return self._login.is_token_ending
+
     def token_end(self) -> TokenEnd | None:
         """Return the end of the token in a file, also if an agent seems to replace it."""
         return self._session.aside(self._login.token_end)

@@ -25,7 +25,7 @@ from bridge.servers.vault.answers import REFUSED_TOKEN
 from bridge.servers.vault.credential import Credential, Files, text_of
 from bridge.servers.vault.denials import Denials
 from bridge.servers.vault.http import Api, Http, HttpError, Json
-from bridge.servers.vault.token_end import TokenEnd, token_end
+from bridge.servers.vault.token_end import TokenEnd, is_cut_short, token_end
 
 LOCKOUT = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
@@ -83,6 +83,7 @@ class _Token:
         policies: The names of its policies, if it comes from a login.
         unknown: Whether its lookup failed, so that its TTL is unknown.
         has_limited_uses: Whether each request uses it up a little.
+        is_cut_short: Whether its latest renewal has reached a maximum TTL.
     """
 
     text: str = field(repr=False)
@@ -94,6 +95,7 @@ class _Token:
     policies: frozenset[str] = frozenset()
     unknown: bool = False
     has_limited_uses: bool = False
+    is_cut_short: bool = False
 
     @property
     def renew_at(self) -> float:
@@ -405,6 +407,12 @@ class Login:
         except ValueError:
             return None
 
+    @property
+    def is_token_ending(self) -> bool:
+        """Whether a renewal of the token in a file was cut short. This never blocks."""
+        token = self._token
+        return token is not None and token.is_cut_short and not self._auth.logs_in
+
     def token_end(self) -> TokenEnd | None:
         """Return the end of the token in a file; None without one. Raises as ``token``."""
         if self._auth.logs_in:
@@ -468,7 +476,13 @@ class Login:
                 self._next_try = min(self._next_try, token.replace_at)
         else:
             at_max_ttl = granted < (token.whole * REPLACE_AT if replaceable else LEAST_MARGIN)
-            self._token = replace(token, sent=now, ttl=granted, renewable=not at_max_ttl)
+            self._token = replace(
+                token,
+                sent=now,
+                ttl=granted,
+                renewable=not at_max_ttl,
+                is_cut_short=is_cut_short(answer),
+            )
 
     def _retry_lookup(self, token: _Token, now: float) -> None:
         self._next_try = now + min(max(1.0, now - token.sent), LOCKOUT)

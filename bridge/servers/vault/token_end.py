@@ -37,6 +37,8 @@ class TokenEnd:
 def token_end(api: Api) -> TokenEnd | None:
     """Return the end of the token of ``api``; None if it has none, or Vault does not say.
 
+    The ``token_explicit_max_ttl`` of a periodic token role shows only in the token's last period.
+
     Raises:
         VaultUnreachable: Vault gives no usable answer.
     """
@@ -51,6 +53,11 @@ def token_end(api: Api) -> TokenEnd | None:
     return None if at == inf else TokenEnd(at, is_short_lived and is_machines)
 
 
+def is_cut_short(renewal: Json) -> bool:
+    """Return whether Vault's answer to a renewal says that the token has reached a maximum TTL."""
+    return any(_CAPPED in warning for warning in renewal.get("warnings") or ())
+
+
 def _latest_expiry(api: Api, token: Json) -> float:
     if not token.get("expire_time"):
         return inf
@@ -62,7 +69,7 @@ def _latest_expiry(api: Api, token: Json) -> float:
     except HttpError:
         return _expiry(token)  # nobody can renew it
     try:
-        if any(_CAPPED in warning for warning in answer.get("warnings") or ()):
+        if is_cut_short(answer):
             return _expiry(api.tokens.lookup_self()["data"])
     finally:
         # Give it the TTL of an ordinary renewal again, but no less than it had.

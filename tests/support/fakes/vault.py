@@ -36,6 +36,7 @@ class FakeVault:
         self.statics = FakeStatics(clock, self.leases, self._time)
         self.folders = FakeFolders(self)
         self.logins = 1
+        self.is_token_ending = False
 
     @property
     def kv(self) -> FakeVault:
