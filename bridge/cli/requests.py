@@ -91,6 +91,8 @@ def _command_callback(
             summary = make_request(operator, **arguments)
             if not options.as_json:
                 say(summary)
+                if operator.has_requested and not wait:
+                    say(_only_recorded(**arguments))
             code = None
             try:
                 if wait and configuration is None:
@@ -112,6 +114,17 @@ def _command_callback(
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(run), make_request)
+
+
+def _only_recorded(*, name: str, now: bool = False, revoke_first: bool = False, **_: object) -> str:
+    """Return the note that a command's exit code says nothing about the result."""
+    status = f"vault-bridge status {name}".strip()
+    if now or revoke_first:
+        return (
+            f"The request is only recorded, and nothing is revoked yet: see `{status}`."
+            " With `--wait=ended` this command waits for the revocation."
+        )
+    return f"The request is only recorded: `{status}` shows whether the bridge has carried it out."
 
 
 def _load_for_request(

@@ -202,6 +202,7 @@ def _exit_code(observation: _Observation, name: str) -> Exit:
 
 
 def _print_json(observation: _Observation, name: str) -> None:
+    from bridge.report.instance_holds import instance_holds_json
     from bridge.report.status.aliases import with_aliases
     from bridge.report.status.one_secret import one_json
     from bridge.report.status.origin import credential_json, leader_json, view_json
@@ -219,7 +220,7 @@ def _print_json(observation: _Observation, name: str) -> None:
             conditions[0], observation.view, observation.desired.instance
         )
     requests = {"requests": asdict(observation.requests) if observation.requests else None}
-    print_json(secrets | bridge | vault | requests)
+    print_json(secrets | instance_holds_json(result.plan.holds) | bridge | vault | requests)
 
 
 def _print_text(

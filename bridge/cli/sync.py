@@ -48,6 +48,7 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
     from bridge.model.cycle.leadership import TTL
     from bridge.publish import Publishing
     from bridge.publish.vault_status import VaultStatus
+    from bridge.report.instance_holds import instance_holds_json
     from bridge.report.status.exits import exit_code
     from bridge.report.status.origin import has_leases, print_leader
     from bridge.report.status.table import print_status, status_json
@@ -79,7 +80,9 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
             status.close(patience=TTL)  # no later cycle would write the status
     conditions = plan.conditions if plan else ()
     if options.as_json:
-        print_json(status_json(conditions) | {"finished": finished})
+        print_json(
+            status_json(conditions) | instance_holds_json(plan.holds) | {"finished": finished}
+        )
     elif plan:
         print_status(conditions, console(), time.time(), holds=plan.holds)
         if has_leases(conditions) and not loop.leader:

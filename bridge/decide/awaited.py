@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.refusals import obstructing_refusal
 from bridge.decide.versions.prune import needed_by
 from bridge.model.advice.spelling import Spelling
 from bridge.model.cycle.actions import Action, Annotate, RollService
@@ -76,7 +77,7 @@ def obstacle(
     if request.do not in _NEED_VAULT:
         return ""
     # Refusals and Vault errors hold up only the commands that need Vault.
-    if refusal := swarm.refusals.get(name):
+    if refusal := obstructing_refusal(name, swarm):
         return refusal.text
     unreadable = vault_errors.get(name) or vault_errors.get(EVERYTHING)
     if unreadable:
@@ -118,7 +119,11 @@ def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | No
         return _single("a generation that is good") if leases else None
     alive = [version for version, lease in leases if not lease.ended and version.id != settled.id]
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
-    return _single(f"the revocation of the former credential ({numbers})") if alive else None
+    if not alive:
+        return None
+    refusal = swarm.refusals.get(settled.secret)
+    revocation = _single(f"the revocation of the former credential ({numbers})")
+    return revocation.held_up_by(refusal.message if refusal else "")
 
 
 def _newest_settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:

@@ -6,16 +6,20 @@ refusing as in progress, and would need a Vault login to learn what the leader a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from bridge.decide.context import Context
+from bridge.decide.trees import tree_of
 from bridge.decide.versions.refused_adoptions import ends_an_adoption
 from bridge.decide.versions.target import Target
-from bridge.model.cycle.actions import Chain, concerns
+from bridge.model.advice.step import Step
+from bridge.model.cycle.actions import Chain, TendGeneration, action_key, concerns
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import NOT_CONFIGURED, Reason, State
+from bridge.model.stored.requests import Do
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -27,7 +31,7 @@ OFTEN = 4
 
 
 def refusals(
-    names: frozenset[str], chains: Iterable[Chain], context: Context
+    names: frozenset[str], chains: Iterable[Chain], context: Context, holds: Iterable[Hold] = ()
 ) -> Mapping[str, Refusal]:
     """Return the servers' refusals by secret name, each with the time of its first occurrence.
 
@@ -35,17 +39,39 @@ def refusals(
         names: Names of the configured secrets.
         chains: This cycle's actions. A stored refusal stays while its action is about to be
             retried.
+        holds: This cycle's holds, of which the revocations that are held up are published too.
     """
+    chains = tuple(chains)
+    unrevoked = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED and hold.cause]
+    refused = {hold.secret: Refusal(hold.reason, hold.message, "", ()) for hold in unrevoked}
+    refused |= _refused(names, _without_backoffs_of(unrevoked, chains, context.memory))
     stored = context.swarm.refusals
     current: dict[str, Refusal] = {}
-    for name, refusal in _refused(names, context.memory).items():
+    for name, refusal in refused.items():
         earlier = stored.get(name)
         if earlier and replace(earlier, at="") == refusal:
             current[name] = earlier  # the same refusal keeps its time
         else:
             current[name] = replace(refusal, at=timestamp(context.now))
     retried = {name for chain in chains for action in chain for name in concerns(action)[0]}
-    return {name: refusal for name, refusal in stored.items() if name in retried} | current
+    kept = {
+        name: refusal
+        for name, refusal in stored.items()
+        if name in retried and refusal.reason != Reason.REVOCATION_FAILED
+    }
+    return kept | current
+
+
+def _without_backoffs_of(
+    unrevoked: Iterable[Hold], chains: Iterable[Chain], memory: Memory
+) -> Memory:
+    """Drop the backoffs that holds report already; they keep no new version away."""
+    version_ids = {hold.version_id for hold in unrevoked}
+    backoffs = dict(memory.backoffs)
+    for *_, action in chains:
+        if isinstance(action, TendGeneration) and action.secret_id in version_ids:
+            backoffs.pop(action_key(action), None)
+    return replace(memory, backoffs=backoffs)
 
 
 def _refused(names: frozenset[str], memory: Memory) -> dict[str, Refusal]:
@@ -85,11 +111,19 @@ def show_refusals(
     shown: list[Condition] = []
     new_holds: list[Hold] = []
     held = {hold.secret for hold in holds if not hold.waits}
+    unrevoked = {hold.secret: hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED}
+    for name, stored in swarm.refusals.items():
+        if stored.reason == Reason.REVOCATION_FAILED and name not in unrevoked:
+            steps = (Step("remove the cause that the message names"),)
+            unrevoked[name] = Hold(
+                secret=name, reason=stored.reason, message=stored.text, steps=steps
+            )
+            new_holds.append(unrevoked[name])
     for condition in conditions:
-        refusal = swarm.refusals.get(condition.name)
+        refusal = obstructing_refusal(condition.name, swarm)
         unknown = inferred and condition.vault_version is None
         if refusal is None or not (unknown or condition.state == State.ROLLING):
-            shown.append(condition)
+            shown.append(_with_unrevoked(condition, unrevoked.get(condition.name)))
             continue
         shown.append(_with_refusal(condition, refusal))
         if condition.name not in held:
@@ -103,6 +137,19 @@ def show_refusals(
                 )
             )
     return shown, new_holds
+
+
+def obstructing_refusal(name: str, swarm: SwarmView) -> Refusal | None:
+    """Return the stored refusal that holds up a secret's next version; a revocation's does not."""
+    refusal = swarm.refusals.get(name)
+    return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
+
+
+def _with_unrevoked(condition: Condition, hold: Hold | None) -> Condition:
+    """Show a failed revocation in place of a state that needs nobody."""
+    if hold and (condition.state == State.SYNCED or condition.reason in NOT_CONFIGURED):
+        return replace(condition, state=State.HELD, reason=hold.reason, message=hold.message)
+    return condition
 
 
 def _with_refusal(condition: Condition, refusal: Refusal) -> Condition:
@@ -148,7 +195,20 @@ def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
         short = len(hold.secret) <= LONGEST_SEEN and len(errors) < MOST_SEEN
         if short and not hold.waits and hold.secret not in secrets:
             errors[hold.secret] = Unreadable(hold.reason, hold.message[:LONGEST_SEEN])
+    for name in islice(_deleted_from_trees(context), MOST_SEEN - len(errors)):
+        errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
     return errors
+
+
+def _deleted_from_trees(context: Context) -> Iterator[str]:
+    """Yield the unmapped names that a command without Vault would take for secrets of a tree."""
+    swarm = context.swarm
+    for name, versions in sorted(context.unmapped.items()):
+        tree = tree_of(name, versions[0].identity.source, context.desired.trees)
+        if tree is None or swarm.wish_to(Do.FORGET, name):
+            continue
+        if tree.mirror_all or swarm.aliases_of(context.instance, name):
+            yield name
 
 
 MOST_SEEN = 200

@@ -1,7 +1,8 @@
 """Turn the paths below a prefix into named secrets.
 
 1. A path is a secret while it is needed: a service requests its name or refers to a version of it,
-   or the tree mirrors all. So only the used ones of hundreds of paths are read.
+   or the tree mirrors all. So only the used ones of hundreds of paths are read. An alias that no
+   service names is kept up to date for the next deploy, until its path is deleted or forgotten.
 2. A mirrored and needed path stays a secret, whatever the listing says: the path may be missing in
    Vault, or the prefix may be unlistable (I9). Reading the path itself gives the reason. If a tree
    mirrors all, a mirrored path counts as needed while its folder cannot be listed.
@@ -24,6 +25,8 @@ from bridge.model.configuration.desired import Desired, DesiredSecret, Tree
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Do
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import Document, PathList, Unreadable
@@ -106,7 +109,7 @@ def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown
         sources={secret.source for secret in configured.secrets},
     )
     needed: defaultdict[str, set[str]] = defaultdict(set)
-    for name in (*requested, *resolver.in_use(), *listed.always, *resolver.not_listed(world.vault)):
+    for name in (*requested, *resolver.in_use(), *listed.always, *resolver.spare(world.vault)):
         needed[name.lower()].add(name)
     holds = (
         _holds_from_leader(world.vault)
@@ -121,6 +124,15 @@ def grow(configured: Desired, world: World, requested: Collection[str]) -> Grown
         if hold:
             holds[hold.secret] = hold
     return Grown(tuple(secrets), holds, listed, trees, world.vault.inferred)
+
+
+def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
+    """Return the first tree that gives a path this name."""
+    for tree in trees:
+        path = tree.place.path_of(source)
+        if path is not None and tree.has(path) and tree.name_of(path) == name:
+            return tree
+    return None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -139,27 +151,41 @@ class _NameResolver:
     sources: set[Source]
 
     def in_use(self) -> Iterator[str]:
-        """Yield the names whose versions a service or an alias refers to."""
-        for secret_id in (*self.swarm.services_by_secret, *self.swarm.aliased_ids):
+        """Yield the names whose versions a service refers to."""
+        for secret_id in self.swarm.services_by_secret:
             version = self.swarm.mirror_by_id.get(secret_id)
             ours = version is not None and version.instance == self.configured.instance
             if version and ours and version.secret.lower() not in self.entries:
                 yield version.secret
 
-    def not_listed(self, vault: VaultView) -> Iterator[str]:
-        """Yield the mirrored names of ``mirror_all`` trees in folders without a listing."""
-        trees = [tree for tree in self.configured.trees if tree.mirror_all]
-        unknown = [
-            (tree, folders) for tree in trees if (folders := self._unlisted_folders(tree, vault))
-        ]
-        if not unknown:
-            return
-        for version in self.swarm.mirrors:
-            if version.instance == self.configured.instance:
-                for tree, folders in unknown:
-                    path = tree.place.path_of(version.identity.source)
-                    if path is not None and path.startswith(folders):
-                        yield version.secret
+    def spare(self, vault: VaultView) -> Iterator[str]:
+        """Yield the mirrored names that stay without any service, while their path may exist."""
+        for tree in self.configured.trees:
+            unlisted = self._unlisted_folders(tree, vault)
+            for version in self._spare_versions(tree, is_whole=not unlisted):
+                name, source = version.secret, version.identity.source
+                path = tree.place.path_of(source)
+                if path is None or self._is_released(name, vault):
+                    continue
+                claims = self.listed.claims.get(name.lower(), ())
+                if path.startswith(unlisted) or any(claim.source == source for claim in claims):
+                    yield name
+
+    def _spare_versions(self, tree: Tree, *, is_whole: bool) -> Iterator[SecretVersion]:
+        """Yield the versions with an alias, or all if they stand in for a tree's listing."""
+        swarm = self.swarm
+        ids = swarm.mirror_by_id.keys() if tree.mirror_all and not is_whole else swarm.aliased_ids
+        for version in filter(None, map(swarm.mirror_by_id.get, ids)):
+            is_ours = version.instance == self.configured.instance
+            if is_ours and version.secret.lower() not in self.entries:
+                yield version
+
+    def _is_released(self, name: str, vault: VaultView) -> bool:
+        """Return whether an operator ran `forget`, or the leader has found the path to be gone."""
+        by_leader = vault.unusable.get(name)
+        if by_leader and by_leader.reason == Reason.UNMAPPED:
+            return True
+        return self.swarm.wish_to(Do.FORGET, name) is not None
 
     def _unlisted_folders(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
         """Return the folders that have no usable listing; "" stands for the whole tree."""
@@ -215,10 +241,8 @@ class _NameResolver:
                 source = version.identity.source
                 if source in self.sources:
                     continue
-                for tree in self.configured.trees:
-                    path = tree.place.path_of(source)
-                    if path is not None and tree.has(path) and tree.name_of(path) == name:
-                        return _Claim(tree, name, source)
+                if tree := tree_of(name, source, self.configured.trees):
+                    return _Claim(tree, name, source)
         return None
 
 
@@ -279,6 +303,7 @@ def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
     return {
         name: Hold(secret=name, reason=why.reason, message=why.message)
         for name, why in vault.unmet.items()
+        if why.reason != Reason.UNMAPPED
     }
 
 

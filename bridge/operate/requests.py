@@ -7,12 +7,13 @@ bridge decides the rest, and ``operate.follow`` waits for its answer.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from bridge import encode
 from bridge.decide.inferred import without_vault
+from bridge.decide.trees import tree_of
 from bridge.decide.versions.approvals import approval_for, with_earlier
 from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
 from bridge.decide.versions.commands import (
@@ -53,6 +54,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import Deletion
+from bridge.model.versions.source import Ending
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
@@ -95,6 +97,9 @@ class Operator:
     Args:
         by: The account of the operator, for the evidence.
         clock: Seconds since the epoch, from a clock that nobody sets while it runs.
+
+    Attributes:
+        has_requested: Whether it has stored a request that a bridge has yet to carry out.
     """
 
     _spelling = Spelling.SHELL
@@ -111,6 +116,7 @@ class Operator:
         self._desired = desired
         self._by = shortened(by, _MAX_ACCOUNT)
         self._clock = clock or Clock()
+        self.has_requested = False
 
     def pause(self, name: str, why: str) -> str:
         """Hold the rollouts of a secret, or of all secrets if no name is given.
@@ -262,7 +268,7 @@ class Operator:
             raise WishRefused(message, hint="run `vault-bridge resume` first")
         newest = versions[0].identity.version if versions else 0
         request = self._request(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
-        revocation = "; the current credentials are revoked first" if first and newest else ""
+        revocation = "; the current credentials will be revoked first" if first and newest else ""
         reply = f"A new generation of {name} will be created{revocation}."
         opening = opening_of(self._desired.rollout.windows, self._clock())
         if opening is not None and not first:
@@ -368,17 +374,19 @@ class Operator:
         if any(secret.name == name for secret in self._desired.secrets):
             raise WishRefused(f"{name} is in the configuration: take it out there first")
         view = self._read_swarm()
-        if any(secret.name == name for secret in self._secrets(view)):
+        request = self._request(Do.FORGET, why)
+        afterwards = replace(view, wishes={**view.wishes, name: request})
+        if any(secret.name == name for secret in self._secrets(afterwards)):
             raise WishRefused(f"services ask for {name} or refer to it: take it out of them first")
         versions = self._versions(view, name)
-        message = f"The versions of {name} will be removed once nothing refers to them."
+        message = "\n".join(_effects_of_forget(name, versions, self._desired, view))
         holder = self._holder()
         if holder and holder.leads(self._clock()) and not holder.goes_by(self._desired):
             message += (
                 f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
                 " still in it: let it read the new one (SIGHUP), and repeat this."
             )
-        return self._submit(name, self._request(Do.FORGET, why), versions, view, message)
+        return self._submit(name, request, versions, view, message)
 
     # --- the swarm -------------------------------------------------------------------------------
 
@@ -461,6 +469,7 @@ class Operator:
 
     def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
+        self.has_requested |= any(label.startswith(WISH) for label in put)
 
 
 def _stored_reason(why: str, spelling: Spelling) -> str:
@@ -471,6 +480,32 @@ def _stored_reason(why: str, spelling: Spelling) -> str:
             hint="shorten it, or name a ticket. Nothing was requested",
         )
     return why.encode(errors="replace").decode()
+
+
+def _effects_of_forget(
+    name: str, versions: Sequence[SecretVersion], desired: Desired, view: SwarmView
+) -> Iterator[str]:
+    """Yield sentences on what `forget` will do, and on what it leaves to the operator."""
+    yield f"The versions of {name} will be removed once nothing refers to them."
+    source = versions[0].identity.source
+    tree = tree_of(name, source, desired.trees)
+    if tree and tree.mirror_all:
+        yield f"Its tree has `mirror: always`, so this lapses if Vault still lists {source}."
+    if aliases := sorted(alias.name for alias in view.aliases_of(desired.instance, name)):
+        remove = encode.shell("docker", "secret", "rm", *aliases)
+        yield f"Its alias keeps one of them. Once no stack file names it, run `{remove}`."
+    for version in versions:
+        source, leased = version.identity.source, version.leased
+        if leased is None or leased.ended:
+            continue
+        if source.ending == Ending.ROTATION and not view.is_shared(version.id):
+            rotate = encode.shell(
+                "vault", "write", "-f", f"{source.mount}/rotate-role/{leased.role}"
+            )
+            yield f"The password of {version.docker_name} stays valid."
+            yield f"Once nothing uses its role, run `{rotate}`."
+        elif not source.revokes:
+            yield f"The credential of {version.docker_name} stays valid until it expires."
 
 
 def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spelling) -> str:

@@ -149,7 +149,8 @@ def look_after_leases(
         (name, [g for g in of_secret if g.mirror.leased]) for name, of_secret in generations.items()
     )
     leased = {name: of_secret for name, of_secret in with_lease if of_secret}
-    frozen = frozen or _many_vanished(leased.values())
+    # Nothing replaces the expired lease of a removed entry, so it would count for ever.
+    frozen = frozen or _many_vanished(leased[name] for name in leased.keys() & by_name.keys())
     conditions: dict[str, tuple[LeaseCondition, ...]] = {}
     decisions: list[Decision] = []
     for name, of_secret in sorted(leased.items()):

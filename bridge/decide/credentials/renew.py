@@ -16,6 +16,7 @@ from bridge.decide.credentials.revoke import (
     clear_up,
     end_of,
     ended,
+    is_revocation_requested,
     may_end,
     retire,
     revokes,
@@ -29,6 +30,7 @@ from bridge.decide.credentials.stage import (
     tending,
     why_vanished,
 )
+from bridge.decide.credentials.unrevoked import unattempted_revocation
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate, Tend, TendGeneration
@@ -74,26 +76,30 @@ def tend(
     Args:
         target: None if the secret left the configuration; its leases are still renewed.
         generations: All its generations, newest first, including those of a former role.
-        frozen: Whether revocations are suspended (I9).
+        frozen: Whether revocations are suspended (I9), except those that an operator requested.
     """
-    retirable_ids = frozenset[str]()
-    if not frozen and not context.swarm.torn:
-        retirable_ids = may_end(generations[0].mirror.secret, target, generations, context)
+    due_ids = frozenset[str]()
+    if not context.swarm.torn:
+        due_ids = may_end(generations[0].mirror.secret, target, generations, context)
     decisions: list[Decision] = []
     conditions: list[LeaseCondition] = []
     for generation in generations:
         if generation.stage == Stage.ENDED:
             continue
-        if generation.stage == Stage.ALIVE and generation.mirror.id not in retirable_ids:
+        is_frozen = frozen and not is_revocation_requested(generation.mirror, context.swarm)
+        may_retire = generation.mirror.id in due_ids and not is_frozen
+        if generation.stage == Stage.ALIVE and not may_retire:
             newest = generation is generations[0]
             issue_reason = target.create.why if newest and target and target.create else ""
             need = _keep(generation, due, newest=newest, issue_reason=issue_reason, context=context)
             if not newest and context.swarm.is_lost(generation.mirror.id):
                 need = replace(need, why="only tasks on nodes that are down have it")
         else:
-            may_retire = generation.mirror.id in retirable_ids
-            need = _need_by_stage(generation, target, context, ends=may_retire, frozen=frozen)
+            need = _need_by_stage(generation, target, context, ends=may_retire, frozen=is_frozen)
         decisions.append(need.decision)
+        if hold := unattempted_revocation(generation, target, due_ids, context, frozen=is_frozen):
+            decisions.append(Decision(holds=(hold,)))
+            need = Need("its revocation is held up")
         conditions.append(_condition(generation, need))
     return total(decisions), tuple(reversed(conditions))
 

@@ -45,7 +45,7 @@ MOST_SPARE = 2
 
 GOES_ON = "its credential goes on in another one"
 
-_RETIRABLE_STAGES = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN))
+_RETIRABLE_STAGES = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN, Stage.UNKNOWN))
 _REMOVAL_FOLLOWS = "its Docker secret is removed"
 _END_REASONS = {
     Ending.LEASE: "its lease and its custody token are gone",
@@ -60,7 +60,10 @@ _END_REASONS = {
 def may_end(
     name: str, target: Target | None, generations: Iterable[Generation], context: Context
 ) -> frozenset[str]:
-    """Return the ids of the generations that nothing uses and nothing can need again (I4)."""
+    """Return the ids of the generations that nothing uses and nothing can need again (I4).
+
+    One that Vault does not answer for is included, but only reported: see ``unrevoked``.
+    """
     swarm = context.swarm
     alive: list[SecretVersion] = []
     unused: list[SecretVersion] = []
@@ -78,6 +81,13 @@ def may_end(
     rollback = swarm.wish_to(Do.ROLLBACK, name)
     candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
     return _retirable_ids(candidates, alive, target, swarm)
+
+
+def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether `forget`, `rotate --now` or `--revoke-first` covers a credential."""
+    if version.leased and version.leased.at_once:
+        return True
+    return swarm.wish_to(Do.FORGET, version.secret) is not None
 
 
 def _retirable_ids(

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
+from bridge.decide.trees import tree_of
 from bridge.decide.versions.adoption import adoption, released
 from bridge.decide.versions.commands import (
     chosen,
@@ -22,6 +23,7 @@ from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
+from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import UNREACHABLE, Reason
@@ -30,7 +32,7 @@ from bridge.model.stored.marks import FAILURES, By, Quarantine, aside_label
 from bridge.model.stored.requests import WISH, Do, OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import timestamp
+from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (
     ALLOWED,
@@ -76,6 +78,9 @@ def _carry_out(target: Target, context: Context) -> Chain:
     request = context.swarm.wishes.get(name)
     if request is None or request.refused:
         return ()
+    tree = tree_of(name, target.secret.source, context.desired.trees)
+    if tree and request.do == Do.FORGET:
+        return _lapse_of_forget(name, request, tree, context)
     answer = _evaluate_request(target, request.alone, context)
     if answer is None:
         return ()
@@ -86,6 +91,15 @@ def _carry_out(target: Target, context: Context) -> Chain:
     if request.do == Do.ROTATE and answer:
         return answer  # the request stays until the new generation exists
     return (*answer, _completion_note(name, request))
+
+
+def _lapse_of_forget(name: str, request: OperatorRequest, tree: Tree, context: Context) -> Chain:
+    """Drop a `forget` of a tree's secret that is still needed, or again, as by the next preview."""
+    # The path may have been deleted just before the request, whose time has only whole seconds.
+    if context.vault.asked_at(tree.place) <= moment(request.at) + 1:
+        return ()
+    why = f"forget has lapsed: {name} is mirrored from {tree.place}"
+    return (replace(_completion_note(name, request), reason=Reason.SUPERSEDED, why=why),)
 
 
 def _refusal_note(name: str, request: OperatorRequest, refused: OperatorRequest) -> NoteState:

@@ -10,6 +10,7 @@ from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Family, Reason, Sta
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import Answer, Known
+from bridge.report.instance_holds import instance_holds_json
 from bridge.report.outage import describe_outage
 from bridge.report.status.aliases import with_aliases
 from bridge.report.status.origin import credential_json, leader_json, view_json
@@ -71,6 +72,7 @@ def status(bridge_state: Known) -> Answer:
         leader = {"leader": leader_json(report.holder)}
         credential = {"credential": credential_json(report.credential_ends)}
         states = status_json(leader_report.plan.conditions)
+        states |= instance_holds_json(leader_report.plan.holds)
         requests = None
         if leader_report.world:
             swarm, configured = leader_report.world.swarm, bridge_state.settings.vault.requests

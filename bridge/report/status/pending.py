@@ -76,7 +76,7 @@ def _with_request(
         state = State.ROLLING if leader and not obstacle else State.HELD
     message = f"{request.text} is asked for; {who}"
     reason, cause = Reason.WISHED, None
-    if condition.reason == Reason.LEASE_ENDING:  # the expiry matters more than the request
+    if condition.reason in (Reason.LEASE_ENDING, Reason.REVOCATION_FAILED):  # they matter more
         reason, message = condition.reason, f"{condition.message}. {message}"
         cause = condition.cause
     # The request may bring back a version that is unused now, so no value may be retired.

@@ -19,6 +19,7 @@ from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
 from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
+from bridge.report.instance_holds import condition_of_instance, unshown_instance_holds
 from bridge.report.next_step import (
     affected_services,
     next_step,
@@ -350,7 +351,7 @@ class _Message:
     @property
     def about(self) -> str:
         """The names of the secret and the services concerned."""
-        name = self.secret.name
+        name = self.secret.name or "all secrets"
         if self.names_services or not self.services:
             return name
         return f"{name} on {few(self.services)}"
@@ -418,15 +419,17 @@ def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
 
 def _only_the_first(sentences: list[str], name: str) -> list[str]:
     first, *others = sentences
-    if not others:
-        return [first]
+    if not others or not name:  # a hold on all secrets has no page of its own
+        return sentences
     return [f"{first}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
 
 
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
     holds = tuple(holds)
+    of_instance = map(condition_of_instance, unshown_instance_holds(conditions, holds))
     conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
-    return [*chain(*map(_messages, conditions)), *dict.fromkeys(_hold_messages(conditions, holds))]
+    own = chain(*map(_messages, (*of_instance, *conditions)))
+    return [*own, *dict.fromkeys(_hold_messages(conditions, holds))]
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:

@@ -113,12 +113,13 @@ class VaultReader:
         if (is_obstacle or not is_stuck) and (obstacle_steps := one_after_another(awaited)):
             is_warned = cause is not None and cause.family == Family.DEPLOY
             warning_steps = steps if is_warned else ()
-            return self._worded(one_after_another((obstacle_steps, warning_steps)), None)
+            return self.worded(one_after_another((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
-            return self._worded(steps_for_unchecked(condition), None)
-        return self._worded(steps, cause)
+            return self.worded(steps_for_unchecked(condition), None)
+        return self.worded(steps, cause)
 
-    def _worded(self, steps: Steps, cause: Reason | None) -> Advice:
+    def worded(self, steps: Steps, cause: Reason | None = None) -> Advice:
+        """Return steps as advice, each addressed to those who can take it."""
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
             # The reader can act without a look into the swarm.

@@ -163,7 +163,8 @@ def _explanations(listing: Listing) -> Iterator[str]:
     )
     alike = grouped(((_explanation(row), row.to_do), row.secret) for row in troubled)
     for (explanation, to_do), secrets in alike.items():
-        yield f"{few([f'{listing.name}/{secret}' for secret in secrets])}: {explanation}"
+        names = [f"{listing.name}/{secret}" if secret else listing.name for secret in secrets]
+        yield f"{few(names)}: {explanation}"
         if to_do:
             yield f"  To do: {to_do}"
     if listing.last_request:

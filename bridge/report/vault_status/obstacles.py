@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.advice import next_steps
 from bridge.decide.rollout.jobs import left_at_zero, steps_to_run
+from bridge.decide.versions.choose import not_understood
+from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
 from bridge.decide.versions.use import (
     RECOVERED,
     crash_loop_tasks,
@@ -15,6 +17,7 @@ from bridge.decide.versions.use import (
     untried_by,
 )
 from bridge.model.advice.step import Shell, Step, Steps
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
@@ -103,9 +106,19 @@ def _service_names(tasks: Sequence[Task], swarm: SwarmView) -> str:
 
 
 def of_former(
-    complete: SecretVersion, former: Sequence[SecretVersion], swarm: SwarmView
+    complete: SecretVersion,
+    former: Sequence[SecretVersion],
+    swarm: SwarmView,
+    configured: Collection[str] = (),
 ) -> Iterator[Obstacle]:
-    """Yield why former versions are still needed, although all tasks have the complete one."""
+    """Yield why former versions are still needed, although all tasks have the complete one.
+
+    Args:
+        configured: The names of the secrets whose aliases the bridge switches.
+    """
+    if swarm.blind:
+        for hold in not_understood(swarm):
+            yield _obstacle(hold.message, *USUAL_STEPS[hold.reason])
     tasks = (task for version in former for task in swarm.tasks_by_secret.get(version.id, ()))
     # The tasks of a node that was removed are orphaned in a moment.
     nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
@@ -121,9 +134,28 @@ def of_former(
         names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + LATELY)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
-    if others := _other_users(former, swarm):
-        see_why = Step("see why", Shell(("vault-bridge", "list")), by=Owner.WRITER)
-        yield _obstacle(f"{few(others)} of the same path has not moved on", see_why)
+    users = _other_users(former, swarm)
+    # Another instance has a configuration of its own.
+    foreign = {version.secret for version in users if version.instance != complete.instance}
+    yield from _of_other_secrets(users, foreign.union(configured) if foreign else configured, swarm)
+
+
+def _of_other_secrets(
+    users: Sequence[SecretVersion], configured: Collection[str], swarm: SwarmView
+) -> Iterator[Obstacle]:
+    """Yield the other secrets of a path that keep its former value in use."""
+    behind = sorted({version.secret for version in users if version.secret in configured})
+    if behind:
+        step = Step(f"take the next step that is listed for {few(behind)}", by=Owner.WRITER)
+        yield _obstacle(f"{few(behind)} of the same path has not moved on", step)
+    removed = [version for version in users if version.secret not in configured]
+    if aliases := leftover_aliases(removed, swarm):
+        text = f"the leftover alias {few(aliases)} has the former value"
+        yield _obstacle(text, alias_removal(aliases), holds=True)
+    elif removed:
+        names = few(sorted({version.secret for version in removed}))
+        step = Step(f"take {names} out of its services")
+        yield _obstacle(f"{names} of the same path is in use, but not configured", step)
 
 
 def of_hand_made(names: Sequence[str], services: Sequence[str]) -> Obstacle:
@@ -141,8 +173,8 @@ def of_hand_made_aliases(names: Sequence[str], condition: Condition) -> Obstacle
     return Obstacle(text, in_words(steps, condition.name), holds=True, steps=steps)
 
 
-def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
-    """Return the names of the other secrets through which services have a former version."""
+def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
+    """Return the versions of other secrets through which a former value is in use."""
     shared = {
         version.identity
         for version in former
@@ -150,5 +182,4 @@ def _other_users(former: Sequence[SecretVersion], swarm: SwarmView) -> list[str]
     }
     if not shared:
         return []
-    users = (v for v in swarm.mirrors if v.identity in shared and v.id in swarm.used_ids)
-    return sorted({version.secret for version in users})
+    return [v for v in swarm.mirrors if v.identity in shared and v.id in swarm.used_ids]

@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import zlib
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
+from bridge.report.instance_holds import condition_of_instance
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import PAGES, Page, Row, SecretStatus
 
@@ -65,6 +66,12 @@ def unresolved_row(condition: Condition) -> Row:
         to_do=steps.to_do,
         next_step=steps.next_step,
     )
+
+
+def instance_row(hold: Hold) -> Row:
+    """Return the row of a hold on all secrets, which has no name."""
+    row = unresolved_row(condition_of_instance(hold))
+    return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
 def paginate(rows: Sequence[Row]) -> dict[str, Page]:

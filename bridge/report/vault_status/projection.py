@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.credentials.due import rotation_request
 from bridge.decide.resolve import resolve
+from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Family, Reason, State
+from bridge.model.reasons import NOT_CONFIGURED, Family, Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import Group, changed_keys, secret_key
@@ -24,6 +25,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import Ending, Source
+from bridge.report.instance_holds import unshown_instance_holds
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import Changes
 from bridge.report.vault_status.completion import (
@@ -144,7 +146,7 @@ class Projector:
 
         of_requests = _requests_document(world, requests)
         is_untouched = group is not None and not group.keys
-        assembled_from = plan.conditions, of_requests
+        assembled_from = plan.conditions, of_requests, holds.get("")
         if latest and is_untouched and latest.assembled_from == assembled_from:
             projection = latest.projection
         else:
@@ -221,6 +223,7 @@ def _entries(
                 causes.get(name),
                 holds=holds.get(name, ()),
                 requests=inbox,
+                configured=secrets.keys(),
             )
             entries[name] = secret.entry(plan, hand_made.get(name, ()))
     return entries
@@ -238,7 +241,8 @@ def _assemble(
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
     unresolved: dict[str, str] = {}
-    rows: list[pages.MeasuredRow] = []
+    instance_holds = unshown_instance_holds(plan.conditions, plan.holds)
+    rows = [pages.measure(pages.instance_row(hold)) for hold in instance_holds]
     for condition in plan.conditions:
         name = condition.name
         entry = entries.get(name)
@@ -312,6 +316,7 @@ class _Secret:
     cause: Reason | None
     holds: Sequence[Hold] = field(kw_only=True)
     requests: advice.Requests | None = field(kw_only=True)
+    configured: Collection[str] = field(kw_only=True)
 
     @property
     def source(self) -> Source:
@@ -355,6 +360,11 @@ class _Secret:
         )
         awaited = [obstacle.steps for obstacle in waits_for[: wording.MAX_OBSTACLES]]
         steps = reader.advice({hold.reason for hold in self.holds}, awaited)
+        aliases = [] if self.desired else leftover_aliases(self.versions, self.world.swarm)
+        if aliases and self.condition.reason in NOT_CONFIGURED:
+            summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
+            status = replace(status, summary=summary, cause=Reason.ALIAS_UNMANAGED)
+            steps = reader.worded((alias_removal(aliases),))
         return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
     def _with_hand_made(
@@ -484,7 +494,7 @@ class _Secret:
             waits_for += obstacles.of_untried(current, self.desired, swarm)
             waits_for += obstacles.of_crash_loop(current, swarm)
         if reached and (former := unretired(reached, self.versions, swarm)):
-            waits_for += obstacles.of_former(reached, former, swarm)
+            waits_for += obstacles.of_former(reached, former, swarm, self.configured)
         return [*waits_for, *obstacles.of_jobs_at_zero(self.condition, swarm)]
 
     def _resumes(self, current: SecretVersion | None) -> str | None:

@@ -266,6 +266,8 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
     if status.reason == Reason.LEASE_ENDING and status.cause in NOT_CONFIGURED:
         return _verdict_from_status(Result.HELD, status)
+    if status.reason in NOT_CONFIGURED and status.cause == Reason.ALIAS_UNMANAGED:
+        return Verdict(Result.HELD, status.summary, status.to_do)
     if moved or status.reason in NOT_CONFIGURED:
         message = "tasks use this path's value, but the bridge no longer follows it"
         return Verdict(Result.HELD, message, f"{OPERATORS}: configure the path again")

@@ -46,6 +46,8 @@ WAITING = ["resume", "rollback", "retry", "rotate", "resync", "approve"]
 class _Operator:
     """Records the latest request, and stores nothing."""
 
+    has_requested = False
+
     def __init__(self) -> None:
         self.asked: tuple[str, tuple[Any, ...]] = ("", ())
         self.more: dict[str, Any] = {}

@@ -11,16 +11,18 @@ from bridge.decide.forecast import foresee
 from bridge.decide.inferred import infer_vault, with_mirrored
 from bridge.decide.resolve import resolve
 from bridge.model.configuration.desired import Content, Desired, Format, Grant, Tree
-from bridge.model.cycle.actions import CreateSecret
+from bridge.model.cycle.actions import CreateSecret, NoteState
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.leadership import write_seen
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import Service
+from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.labels import GOOD
@@ -289,3 +291,37 @@ def test_name_that_awaits_adoption_is_needed() -> None:
 def test_only_needed_paths_are_watched() -> None:
     world = _world(["a", "b"], [_api("shop_b")])
     assert resolve(_desired(), world).desired.sources == (APPS.below("b"), APPS)
+
+
+def _previews(listed: Iterable[str] | Unreadable) -> World:
+    """Return a world in which three paths have only an alias left."""
+    secrets = []
+    for path in "abc":
+        version, name = _version(path), TREE.name_of(path)
+        labels = alias_labels("default", name, "", version.id)
+        secrets += [version, replace(version, id=f"alias-{path}", name=name, labels=labels)]
+    return _world(listed, secrets=secrets, gone="" if listed else "abc")
+
+
+@pytest.mark.parametrize("mirror_all", [False, True])
+def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None:
+    desired, world = _desired(replace(TREE, mirror_all=mirror_all)), _previews([])
+    leaders = plan_of(desired, world)
+    inferred = replace(world, vault=infer_vault(desired, world.swarm, NOW, leaders.seen))
+    for plan in (leaders, plan_of(desired, inferred)):
+        assert [condition.reason for condition in plan.conditions] == [Reason.UNMAPPED] * 3
+        assert not plan.holds
+
+
+@pytest.mark.parametrize("listed", ["abc", DENIED])
+def test_an_alias_follows_a_path_that_may_exist(listed: str | Unreadable) -> None:
+    assert len(resolve(_desired(), _previews(listed)).desired.secrets) == 3
+
+
+@pytest.mark.parametrize(("age", "lapses"), [(0, False), (60, True)])
+def test_forget_lapses_if_a_later_listing_has_the_path(age: int, lapses: bool) -> None:
+    world, request = _previews("abc"), OperatorRequest(do=Do.FORGET, at=timestamp(NOW - age))
+    world = replace(world, swarm=replace(world.swarm, wishes={"shop_a": request}))
+    notes = actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)
+    assert [note.reason for note in notes] == [Reason.SUPERSEDED] * lapses
+    assert _condition(plan_of(_desired(), world), "shop_a").reason == Reason.FORGOTTEN

@@ -1,0 +1,102 @@
+"""Report each revocation that is due, but that the bridge does not even attempt.
+
+``revoke`` reports those that fail in Vault, and ``generations`` those that Vault refuses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.revoke import is_revocation_requested, revokes
+from bridge.decide.credentials.stage import Generation, Stage
+from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
+from bridge.decide.versions.target import Target
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Unknown
+
+_SUSPENDED = (
+    "revocations are suspended, since many secrets are missing in Vault at once"
+    f" ({Reason.MANY_MISSING})"
+)
+
+
+def unattempted_revocation(
+    generation: Generation,
+    target: Target | None,
+    due_ids: Collection[str],
+    context: Context,
+    *,
+    frozen: bool,
+) -> Hold | None:
+    """Return the hold of a credential that stays valid against the rules or an operator's request.
+
+    Args:
+        due_ids: The generations that nothing can need again, see ``may_end``.
+        frozen: Whether this generation's revocation is suspended (I9).
+    """
+    version = generation.mirror
+    if not revokes(version, target):
+        return None
+    if version.id not in due_ids and generation.stage != Stage.RETIRING:
+        return _kept_by_alias(generation, target, context)
+    if generation.unknown:
+        return _not_looked_up(version, generation.unknown, target, context)
+    if frozen and generation.lease and generation.stage in (Stage.ALIVE, Stage.RETIRING):
+        return _failure(version, Reason.MANY_MISSING, _SUSPENDED)
+    return None
+
+
+def _not_looked_up(
+    version: SecretVersion, error: Unknown, target: Target | None, context: Context
+) -> Hold | None:
+    if error.foreign or error.reason == Reason.LOOKING_AGAIN:
+        return None
+    if error.away and target:
+        return None  # the secret itself reports the outage
+    # A former namespace or static role is out of the bridge's reach, by the operator's own edit.
+    is_unconfigured = error.reason == Reason.UNMAPPED
+    is_tracked = version.leased is not None and version.leased.is_tracked
+    if not is_tracked and (target is None or version not in target.mirrors):
+        return None
+    if is_unconfigured and not is_revocation_requested(version, context.swarm):
+        return None
+    return _failure(version, error.reason, error.message)
+
+
+def _kept_by_alias(generation: Generation, target: Target | None, context: Context) -> Hold | None:
+    version = generation.mirror
+    if generation.over or not is_revocation_requested(version, context.swarm):
+        return None
+    switched = {name for _, name in target.secret.aliases} if target else set()
+    names = [name for name in leftover_aliases([version], context.swarm) if name not in switched]
+    if not names:
+        return None
+    return Hold(
+        secret=version.secret,
+        reason=Reason.REVOCATION_FAILED,
+        message=_message(version, f"the leftover alias {', '.join(names)} still has it"),
+        cause=Reason.ALIAS_UNMANAGED,
+        version_id=version.id,
+        steps=(alias_removal(names),),
+    )
+
+
+def _failure(version: SecretVersion, cause: Reason, why: str) -> Hold:
+    return Hold(
+        secret=version.secret,
+        reason=Reason.REVOCATION_FAILED,
+        message=_message(version, why),
+        cause=cause,
+        version_id=version.id,
+        steps=USUAL_STEPS.get(cause, ()),
+    )
+
+
+def _message(version: SecretVersion, why: str) -> str:
+    user = version.leased.user if version.leased else ""
+    subject = f"the user {user}" if user else "the credential"
+    return f"{subject} of {version.docker_name} is not revoked: {why}"

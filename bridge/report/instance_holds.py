@@ -1,0 +1,43 @@
+"""Presents the holds of a whole instance, which belong to no secret's condition."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.reasons import State
+from bridge.report.next_step import next_step
+
+
+def unshown_instance_holds(
+    conditions: Collection[Condition], holds: Iterable[Hold]
+) -> Iterator[Hold]:
+    """Yield the holds on all secrets, except those that a condition has taken over."""
+    for hold in _instance_holds(holds):
+        if not any((c.reason, c.message) == (hold.reason, hold.message) for c in conditions):
+            yield hold
+
+
+def condition_of_instance(hold: Hold) -> Condition:
+    """Return a hold on all secrets as a condition without a name."""
+    return Condition(
+        name="",
+        state=State.HELD,
+        reason=hold.reason,
+        message=hold.message,
+        vault_version=None,
+        running_version=None,
+    )
+
+
+def instance_holds_json(holds: Iterable[Hold]) -> dict[str, list[dict[str, str]]]:
+    """Return the key ``holds`` of a status document."""
+    conditions = map(condition_of_instance, _instance_holds(holds))
+    entries = [
+        {"reason": str(c.reason), "message": c.message, "to_do": next_step(c)} for c in conditions
+    ]
+    return {"holds": entries}
+
+
+def _instance_holds(holds: Iterable[Hold]) -> Iterator[Hold]:
+    return (hold for hold in holds if not (hold.secret or hold.waits))
