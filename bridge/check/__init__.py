@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from bridge.check.logins_and_probes import check_drivers
+from bridge.check.logins_and_probes import check_databases, check_drivers
 from bridge.check.outage import check_outage
 from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
 from bridge.check.requests import check_requests
@@ -34,6 +34,7 @@ def check(
         yield from check_http(settings.http)
     yield from check_receivers(settings.notify)
     yield from check_drivers(desired)
+    yield from check_databases(desired)
     with (
         closing(Vault.for_command(settings.vault)) as vault,
         closing(Swarm(settings.docker)) as swarm,

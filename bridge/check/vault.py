@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
+from urllib.parse import urlsplit
 from typing import Any
 
 from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
-from bridge.errors import Exit, NotVault, VaultError, VaultRefused
+from bridge.errors import Exit, NotVault, VaultError, VaultUnreachable, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import NAME, Settings, VaultSettings
 from bridge.model.reasons import Reason
@@ -66,7 +67,10 @@ def check_vault(
         vault.login()
         yield from _check_proxy(vault, desired)
     except VaultError as error:
-        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT)
+        finding = Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT)
+        if isinstance(error, VaultUnreachable) and not error.status:
+            finding = replace(finding, unreachable=urlsplit(address).hostname)
+        yield finding
         return None
     units = Units(desired.sources)
     view = look_at_vault(vault, units, now)

@@ -14,6 +14,7 @@ from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of
 from bridge.model.swarm.service import CRONJOB, STACK
+from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import ACCESSOR, ALIAS_OF, COPY, INSTANCE, LEASE, OTHERS, PREFIX
 
@@ -98,6 +99,7 @@ def service(raw: Json) -> Json:
     visible: Json = only(raw, _SERVICE)
     digests = {FRAME: frame_of(raw["Spec"]), FINGERPRINT: fingerprint(raw["Spec"])}
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
+    visible["Spec"]["TaskTemplate"][SEEMS_VAULT] = seems_a_vault_server(raw["Spec"])
     return visible
 
 

@@ -42,6 +42,7 @@ from bridge.model.versions.labels import (
     RETIRED,
     ROLL,
     SAME,
+    SEALED,
     SHAPE,
     SINCE,
     UNCHANGED,
@@ -82,6 +83,7 @@ class SecretVersion:
         remade: The copy number: 0 for the original, incremented by each ``resync``.
         adopted: When the hand-made Docker secret was adopted, RFC 3339; otherwise empty.
         blocks: Its blocked rollouts, by service id.
+        sealed: When Vault stopped answering during its rollout to a Vault server, by service id.
         deploys: The latest deploy that named a retired version, by service id.
         about: Ids of all services that its labels mention, including damaged labels.
         asked: The operator's request that moves services to or away from it; None if there is none,
@@ -126,6 +128,7 @@ class SecretVersion:
     remade: int = 0
     adopted: str = ""
     blocks: Mapping[str, Blocked] = field(default_factory=dict)
+    sealed: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     deploys: Mapping[str, StaleDeploy] = field(default_factory=dict)
     about: frozenset[str] = frozenset()
     asked: OperatorRequest | None = None
@@ -523,6 +526,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_by_name(marks, BLOCKED, Blocked.read) or _EMPTY_MAP,
+        sealed=read_by_name(marks, SEALED, str) or _EMPTY_MAP,
         deploys=_deploys(marks),
         about=service_ids,
         asked=OperatorRequest.read(labels[ASKED]) if ASKED in labels else None,

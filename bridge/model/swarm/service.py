@@ -181,6 +181,7 @@ class Service:
         scaled: Whether its latest write changed its count.
         declared: Its configured ``kind``.
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
+        seems_vault: Whether it looks like a Vault or OpenBao server.
         constraints: Its placement constraints; None if a guard may be hiding some.
     """
 
@@ -220,6 +221,7 @@ class Service:
     forced: bool = False
     forced_last: bool = False
     scheduled: bool = False
+    seems_vault: bool = False
     stops_first: bool = False
     constraints: tuple[str, ...] | None = ()
 

@@ -53,6 +53,7 @@ REQUESTS_AFTER = f"{PREFIX}requests_after"
 FAILED = f"{PREFIX}failed"
 ROLL = f"{PREFIX}roll."
 BLOCKED = f"{PREFIX}blocked."
+SEALED = f"{PREFIX}sealed."
 DEPLOY = f"{PREFIX}deploy."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
@@ -173,7 +174,7 @@ def origin_of(labels: Mapping[str, str]) -> Origin | None:
 def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     """Return the names of the per-service labels, by service id.
 
-    These are quarantines, blocks, rollout records and stale deploys, including damaged ones.
+    These are quarantines, blocks, seals, rollout records and stale deploys, even damaged ones.
     """
     by_service: dict[str, frozenset[str]] = {}
     for label in labels:
@@ -184,4 +185,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, DEPLOY)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY)

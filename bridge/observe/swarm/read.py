@@ -32,6 +32,7 @@ from bridge.model.swarm.fingerprint import FRAME, fingerprint, frame_of, setup_o
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
+from bridge.model.swarm.vault_server import seems_a_vault_server
 from bridge.model.swarm.view import SwarmView, Unread
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.text.times import instant
@@ -470,6 +471,7 @@ def _service(raw: Json) -> Service | None:
         restart_delay=policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO) / _NANO,
         always_restarts=_always_restarts(spec, restart),
         serves=_is_server(spec),
+        seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_seconds(raw.get("CreatedAt")),
         scaled=previous.get("Mode", mode) != mode,
