@@ -1,0 +1,131 @@
+"""The alarm follows the credentials in use, whatever the configuration and Vault say."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.credentials.lifetimes import former_roles
+from bridge.decide.cycle import decide
+from bridge.decide.inferred import infer_vault
+from bridge.decide.remember import remember
+from bridge.errors import Exit
+from bridge.model.configuration.desired import FileFields, Mapping
+from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.snapshot import read_memory, write_memory
+from bridge.model.reasons import Reason
+from bridge.model.stored.leased import Gone
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
+from bridge.report.status.exits import exit_code
+from bridge.report.status.table import first_end
+from tests.support.builders import (
+    NOW,
+    ROLE,
+    desired_of,
+    generation_secret,
+    leased,
+    leased_world,
+    seen,
+    service_of,
+)
+from tests.unit.decide.credentials.test_deadlines import HOUR, on_a, role
+from tests.unit.decide.credentials.test_static import PAIR, configured
+
+CONFIGURED = desired_of(secrets=[leased("api")])
+REMOVED = replace(CONFIGURED, secrets=())
+SEAL = Reason.VAULT_UNREACHABLE, "Vault is sealed"
+SEALED = seen(Unknown(*SEAL), Unknown(*SEAL))
+TTLS = RoleDocument(600.0, 1000.0)
+
+
+def in_use(view=None, answer=TTLS, names=("api",)):
+    services = [service_of(name, "db_v1") for name in names]
+    return leased_world([generation_secret(1)], services, {"db_v1": view or seen()}, lives=answer)
+
+
+def after_removal(world, memory=None):
+    vault = world.vault.with_former_roles(former_roles(REMOVED, world.swarm, ""))
+    assert not vault.paths
+    return decide(REMOVED, replace(world, vault=vault), memory or Memory(), NOW)
+
+
+def alarms(plan):
+    return [(h.service, h.cause) for h in plan.holds if h.reason == Reason.LEASE_ENDING]
+
+
+def test_a_removed_entry_names_each_service_and_the_maximum_ttl():
+    plan = after_removal(in_use(names="abcdefg"))
+    assert alarms(plan) == [(name, Reason.UNMAPPED) for name in "abcdefg"]
+    assert timestamp(NOW + 900) in plan.conditions[0].message
+    assert exit_code(plan) == Exit.HELD
+
+
+def test_only_an_unconfigured_role_in_use_is_read_in_addition():
+    assert former_roles(REMOVED, in_use().swarm, "") == (ROLE,)
+    assert not former_roles(CONFIGURED, in_use().swarm, "")
+    assert not former_roles(REMOVED, in_use(names=()).swarm, "")
+    assert not former_roles(REMOVED, in_use().swarm, "another")
+
+
+@pytest.mark.parametrize(
+    "world",
+    [
+        in_use(answer=Unreadable(Reason.PERMISSION_DENIED, "403")),
+        in_use(SEALED, Unreadable(*SEAL)),
+        in_use(seen(Gone())),
+        replace(in_use(), vault=infer_vault(REMOVED, in_use().swarm, NOW)),
+    ],
+    ids=["role denied", "sealed", "missed once", "swarm alone"],
+)
+def test_a_removed_entry_alarms_without_a_date_where_none_is_known(world):
+    plan = after_removal(world)
+    assert alarms(plan) == [("api", Reason.UNMAPPED)]
+    assert plan.conditions[0].deadline is None
+
+
+@pytest.mark.parametrize(("a", "lost"), [(role(HOUR), False), (role(age=10), True)])
+def test_a_removed_static_role_ends_with_vaults_rotation(a, lost):
+    (condition,) = after_removal(on_a(a, role())).conditions
+    assert (condition.reason, condition.lost) == (Reason.LEASE_ENDING, lost)
+    assert condition.deadline == (None if lost else NOW + HOUR)
+
+
+@pytest.mark.parametrize("takes_over", [True, False])
+def test_a_renamed_entry_replaces_only_the_file_that_it_targets(takes_over):
+    world = in_use()
+    target = world.swarm.services[0].references[0].target if takes_over else "other"
+    renamed = replace(leased(), name="new", services=(Mapping("api", (FileFields(target),)),))
+    plan = decide(desired_of(secrets=[renamed]), world, Memory(), NOW)
+    assert bool(alarms(plan)) != takes_over
+
+
+def test_a_dead_credential_is_not_exit_0_while_it_is_replaced():
+    plan = decide(CONFIGURED, in_use(seen(Gone())), Memory(vanished={"id-db_v1": NOW - 5}), NOW)
+    assert not alarms(plan)
+    assert exit_code(plan) == Exit.HELD
+
+
+@pytest.mark.parametrize(
+    ("later", "alarm", "lost"), [(299, False, False), (301, True, False), (501, True, True)]
+)
+def test_a_local_command_knows_the_time_left_during_a_seal(later, alarm, lost):
+    memory = read_memory(write_memory(remember(CONFIGURED, Memory(), in_use(), (), NOW)))
+    plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), memory, NOW + later)
+    assert alarms(plan) == [("api", Reason.VAULT_UNREACHABLE)] * alarm
+    assert (plan.conditions[0].innermost, plan.conditions[0].lost) == (SEAL[0], lost)
+
+
+def test_a_bridge_that_started_during_the_seal_says_that_it_knows_no_time():
+    plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), Memory(), NOW)
+    assert alarms(plan) == [("", Reason.VAULT_UNREACHABLE)]
+    assert "cannot look up" in first_end(plan.conditions, NOW)
+
+
+@pytest.mark.parametrize(("left", "alarm"), [(20 * HOUR, False), (HOUR, True)])
+def test_a_static_pair_keeps_its_deadline_during_a_seal(left, alarm):
+    world = on_a(role(left), role())
+    memory = remember(configured(), Memory(), world, (), NOW)
+    sealed = replace(world, vault=replace(world.vault, paths={PAIR: Unreadable(*SEAL)}))
+    assert bool(alarms(decide(configured(), sealed, memory, NOW))) == alarm
