@@ -1,0 +1,117 @@
+"""After a failed rollout has sealed Vault, only an operator starts the next one of its service.
+
+The outage is noted on the version, since the next try comes after the unseal, and perhaps from
+another bridge. No answer counts as a seal: Swarm takes an unhealthy task's name out of DNS.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from bridge.decide.context import Context
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.services.sealing import failed_at, sealing_version
+from bridge.model.advice.step import Command, Step
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Do
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import SEALED
+
+AFTERMATH = 600.0
+"""Seconds after a failure in which an outage counts: the rollback restarts the service too."""
+
+_Bound = Mapping[str, Mapping[str, Binding]]
+
+_STEPS = (
+    Step("try again", Command("retry"), when="somebody is ready to unseal Vault"),
+    Step(
+        "give Vault a secret that the bridge does not manage",
+        page="how-to/vault-in-the-swarm.md#vaults-own-certificate",
+    ),
+)
+
+
+def note_seals(bound: _Bound, context: Context) -> Iterator[Annotate]:
+    """Label the versions during whose rollout to a Vault server Vault does not answer."""
+    for service, bindings in _vault_services(bound, context):
+        if not any(_vault_is_away(binding, context) for binding in bindings.values()):
+            continue
+        for binding in bindings.values():
+            for version in binding.target.mirrors:
+                if service.id not in version.sealed and _is_being_tried(version, service, context):
+                    why = f"Vault is sealed or unreachable since {service.name} was rolled to it"
+                    put = {SEALED + service.id: timestamp(context.now)}
+                    yield Annotate.on(version, reason=Reason.VAULT_UNREACHABLE, why=why, put=put)
+
+
+def held_after_seals(bound: _Bound, context: Context) -> dict[str, dict[str, Binding]]:
+    """Return the bindings, with their holds, of the services that wait for an operator."""
+    held = {}
+    for service, bindings in _vault_services(bound, context):
+        versions = (sealing_version(each.target.mirrors, service) for each in bindings.values())
+        sealing = {version.secret: version for version in versions if version}
+        if sealing:
+            first = sealing[min(sealing)]
+            held[service.id] = {
+                name: _with_hold(binding, sealing.get(name, first))
+                for name, binding in bindings.items()
+            }
+    return held
+
+
+def _vault_services(
+    bound: _Bound, context: Context
+) -> Iterator[tuple[Service, Mapping[str, Binding]]]:
+    for service_id, bindings in bound.items():
+        service = context.swarm.service_by_id[service_id]
+        if service.seems_vault:
+            yield service, bindings
+
+
+def _vault_is_away(binding: Binding, context: Context) -> bool:
+    if context.vault.inferred:
+        return False  # Vault was not asked
+    answer = context.vault.at(binding.target.secret.source)
+    return isinstance(answer, Unreadable) and answer.reason == Reason.VAULT_UNREACHABLE
+
+
+def _is_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
+    if version.is_gone:
+        return False  # there is no Docker secret to label
+    if failure := failed_at(version, service):
+        since = context.memory.since(version.id, moment(failure), context.now)
+        return context.now < since + AFTERMATH
+    record = version.open_record(service.id)
+    return record is not None and not record.back and version.id in service.secret_ids
+
+
+def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
+    """Hold any secret's change, even that of an expiring credential: each would restart Vault."""
+    if binding.back or binding.lost:
+        return binding  # Vault may not start at all without this change
+    if binding.hold or _was_requested(binding, sealing):
+        return binding
+    is_the_failed_secret = binding.name == sealing.secret
+    if not (binding.swap or is_the_failed_secret):
+        return binding
+    message = (
+        f"Vault became sealed or unreachable when {binding.service.name}, which looks like a Vault"
+        f" server, failed on {sealing.docker_name}; its next restart waits for an operator"
+    )
+    steps = (
+        _STEPS if is_the_failed_secret else (Step(f"first take the steps for {sealing.secret}"),)
+    )
+    return replace(binding, hold=binding.held(Reason.ROLL_FAILED, message, steps=steps))
+
+
+def _was_requested(binding: Binding, sealing: SecretVersion) -> bool:
+    """Return whether the change answers a ``rotate`` that came after the failure."""
+    request = binding.wanted.asked if binding.swap and binding.wanted else None
+    if request is None or request.do != Do.ROTATE:
+        return False
+    return moment(request.at) > moment(failed_at(sealing, binding.service) or "")
