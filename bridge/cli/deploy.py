@@ -173,9 +173,13 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     from bridge.decide.forecast import foresee
     from bridge.report.findings import print_findings
     from bridge.report.status.plan import print_plan
+    from bridge.sidecar.checks import excusing_database
+    from bridge.sidecar.edits import undeployed_edit
 
     out, configuration = console(stderr=options.as_json), deployment.configuration
     findings = findings_of(options, configuration)
+    if not undeployed_edit(deployment.engine, deployment.launcher, Path(options.config)):
+        findings = list(map(excusing_database, findings))  # its outage must not stop an upgrade
     code = max(finding.code for finding in findings)
     if code in (Exit.DONE, Exit.HELD):  # another refused login would count towards a lockout
         desired = configuration.desired

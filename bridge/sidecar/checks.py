@@ -36,14 +36,21 @@ def is_own_container(host: str) -> bool:
     return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound
 
 
+def excusing_database(finding: Finding) -> Finding:
+    """Return an unreachable database as a warning, and any other finding as it is."""
+    if finding.unreachable and finding.code == Exit.HELD:
+        return replace(finding, level=Level.WARNING, code=Exit.DONE)
+    return finding
+
+
 def with_networks(finding: Finding, deployment: Deployment) -> Finding:
     """Add to a finding on an unreachable server which networks were tried, and which one has it."""
     host = finding.unreachable
     if host is None:
         return finding
-    if stand_in_name() is None and finding.code == Exit.HELD:
+    if stand_in_name() is None:
         # An earlier release's launcher runs the upgrade, and may have used the machine's network.
-        return replace(finding, level=Level.WARNING, code=Exit.DONE)
+        return excusing_database(finding)
     joined = deployment.stack.networking.networks
     message = f"{finding.message}. The bridge's networks: {', '.join(sorted(joined))}"
     hosts_networks = deployment.engine.networks_of(host)
