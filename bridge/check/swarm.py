@@ -13,6 +13,7 @@ from bridge.check.causes import refused_content
 from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
+from bridge.check.vault_service import check_vault_services
 from bridge.decide.inferred import infer_vault
 from bridge.decide.resolve import resolve
 from bridge.decide.rollout.jobs import advice_for_held
@@ -256,6 +257,7 @@ def _check_services(
                 )
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)
+    yield from check_vault_services(desired, view)
     yield from check_stacks(desired, view)
     yield from check_aliases(desired, view)
     yield from check_jobs(desired, view)

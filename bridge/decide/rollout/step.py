@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, total
+from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.rollout.admission import admit
 from bridge.decide.rollout.bindings import (
     Binding,
@@ -21,6 +21,7 @@ from bridge.decide.rollout.scheduler import schedule
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.status import assess
 from bridge.decide.rollout.unrepaired import hold_beside_removed_secret, report_held_failure
+from bridge.decide.rollout.vault_service import held_after_seals, note_seals
 from bridge.decide.rollout.waves import hold_later_waves
 from bridge.decide.versions.aliases import Aliases, aliases_of
 from bridge.decide.versions.choose import unread_service
@@ -62,6 +63,7 @@ def move_services(
     fields = fields_asked(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
+    bound |= held_after_seals(bound, context)
     rollouts, users = _admitted(bound, targets, requested, context)
     # A newer version may spare a service its rollback or repair, but only if it can have it now.
     # One fallback may hold up the change of another secret, which then falls back too.
@@ -81,6 +83,7 @@ def move_services(
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
         fields, users, context.swarm
     )
+    general += Decision(chains=one_by_one(*note_seals(bound, context)))
     return Services(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
         decision=total((general, *(rollout.decision for rollout in rollouts), updates)),

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
+from bridge.decide.services.sealing import sealing_versions
 from bridge.decide.versions.commands import (
     by_operator,
     cancelled,
@@ -87,6 +88,8 @@ def what_is_retried(name: str, versions: Sequence[SecretVersion], swarm: SwarmVi
 
 def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether a ``retry`` would give some service the newest usable version."""
+    if any(sealing_versions(versions, swarm)):
+        return True  # it ends the hold of Vault's own service
     newest = next(filter(_is_usable_after_retry, versions), None)
     return (newest is not None and _is_retried(newest)) or bool(left_by_hand(versions, swarm))
 

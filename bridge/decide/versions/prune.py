@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.services.sealing import sealing_versions
 from bridge.decide.versions.commands import former_of
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Purpose, is_usable
@@ -74,6 +75,9 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
     kept |= _still_valid(target) | _newest_good(target) | _default_of_rollback(target, retain)
+    # Their labels keep Vault's service from the next try. Only a destroyed KV value cannot stay.
+    sealing = sealing_versions(target.mirrors, swarm)
+    kept |= {version.id for version in sealing if version.leased or version.id not in destroyed}
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
