@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
+from bridge.check.kept_rights import check_kept_rights
 from bridge.check.logins_and_probes import check_databases, check_drivers
 from bridge.check.outage import check_outage
 from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
@@ -43,6 +44,7 @@ def check(
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:
             yield from check_outage(vault, vault_view, desired, now)
+            yield from check_kept_rights(vault, swarm, desired, settings.vault, now)
         yield from check_status(vault, desired, settings.vault)
         yield from check_requests(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)

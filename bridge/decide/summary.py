@@ -92,7 +92,7 @@ def summarise(
         rolling=moving or decision.ending,
         moving=moving,
         doubtful=_doubtful_names(versions.targets, deadlines),
-        refusals=refusals(names, wanted, context),
+        refusals=refusals(names, wanted, context, decision.holds),
         verifications=services.verifications,
         seen=seen_in_vault(versions.unlimited, context),
         rollouts=services.rollouts,

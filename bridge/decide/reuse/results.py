@@ -226,6 +226,7 @@ def _unsteady_secrets(decided: Decided) -> Iterator[str]:
         if any(version.leased for version in versions):
             yield name
     yield from (hold.secret for hold in context.unmet)
+    yield from decided.plan.seen.keys() & context.unmapped.keys()
 
 
 def _busy_secrets(plan: Plan) -> Iterator[str]:

@@ -93,6 +93,7 @@ class Event(StrEnum):
     VAULT_THROTTLED = "vault_throttled"
     TRIGGERED = "triggered"
     TRIGGER_UNREADABLE = "trigger_unreadable"
+    TOKEN_ENDING = "token_ending"  # noqa: S105 - the name of an event
     HEALTH_NOT_SERVED = "health_not_served"
     OUTLET_FAILED = "outlet_failed"
     HTTP_LISTENING = "http_listening"
@@ -328,6 +329,9 @@ EVENTS: Mapping[Event, About] = {
     Event.TRIGGERED: About("info", "`poll.trigger` was written", ("message",)),
     Event.TRIGGER_UNREADABLE: About(
         "warning", "`poll.trigger` cannot be read; polling continues", ("message",)
+    ),
+    Event.TOKEN_ENDING: About(
+        "warning", "Vault has cut a renewal of the bridge's token file short", ("message",)
     ),
     Event.HEALTH_NOT_SERVED: About(
         "warning",

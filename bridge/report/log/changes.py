@@ -15,6 +15,7 @@ from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.reporting.events import Event
+from bridge.model.text.times import timestamp
 from bridge.runtime.logs import where
 
 MANY = 5
@@ -213,6 +214,11 @@ class Lifecycle:
         else:
             self._log.error(Event.CYCLE_FAILED, error=where(error))
         return message
+
+    def log_token_end(self, at: float) -> None:
+        """Warn that the token in the bridge's file has reached its maximum TTL."""
+        message = f"the bridge's token expires at {timestamp(at)}: put a fresh one into its file"
+        self._log.warning(Event.TOKEN_ENDING, message=message)
 
     def tell_cycle(self) -> None:
         """Record a successful cycle, and log the recovery if the previous one failed."""
