@@ -66,7 +66,7 @@ class DualValidity:
 
         self._scene.vault.write(MOUNT, _ROTATE_ON, reason="audit")
         narrator.step(f"vault kv put {MOUNT}/{_ROTATE_ON} reason=audit", "bold")
-        eventually(lambda: load.users_seen() - {former}, ROTATION_TIMEOUT)
+        eventually(lambda: load.users_seen() != {former}, ROTATION_TIMEOUT)
         (new,) = load.users_seen() - {former}
         eventually(lambda: max(self._login_times(former)) > min(self._login_times(new)))
         narrator.step(f"PostgreSQL accepts both users: {former} and {new}", "green")

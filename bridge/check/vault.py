@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from urllib.parse import urlsplit
 from typing import Any
+from urllib.parse import urlsplit
 
 from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_names, check_values
 from bridge.check.folder_lists import check_folders, check_polling
-from bridge.errors import Exit, NotVault, VaultError, VaultUnreachable, VaultRefused
+from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import NAME, Settings, VaultSettings
 from bridge.model.reasons import Reason
