@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,11 +14,14 @@ from bridge.decide.remember import remember
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.snapshot import read_memory, write_memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
+from bridge.report.metrics.definitions import HARD_END, HOLDS, UNMAPPED
+from bridge.report.metrics.states import states
 from bridge.report.status.exits import exit_code
 from bridge.report.status.table import first_end
 from tests.support.builders import (
@@ -60,6 +64,14 @@ def test_a_removed_entry_names_each_service_and_the_maximum_ttl():
     assert alarms(plan) == [(name, Reason.UNMAPPED) for name in "abcdefg"]
     assert timestamp(NOW + 900) in plan.conditions[0].message
     assert exit_code(plan) == Exit.HELD
+
+
+def test_a_removed_entry_in_use_has_lease_metrics():
+    report = CycleReport(at=NOW, took=0.0, world=in_use(), plan=after_removal(in_use()))
+    gauges = states(SimpleNamespace(desired=REMOVED), report, {})
+    samples = {gauge.name: [sample.value for sample in gauge.samples] for gauge in gauges}
+    assert samples[HARD_END.full] == [NOW + 900]
+    assert samples[HOLDS.full] == samples[UNMAPPED.full] == [1]
 
 
 def test_only_an_unconfigured_role_in_use_is_read_in_addition():
