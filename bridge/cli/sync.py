@@ -79,12 +79,11 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
         if finished:
             status.close(patience=TTL)  # no later cycle would write the status
     conditions = plan.conditions if plan else ()
+    holds = plan.holds if plan else ()
     if options.as_json:
-        print_json(
-            status_json(conditions) | instance_holds_json(plan.holds) | {"finished": finished}
-        )
+        print_json(status_json(conditions) | instance_holds_json(holds) | {"finished": finished})
     elif plan:
-        print_status(conditions, console(), time.time(), holds=plan.holds)
+        print_status(conditions, console(), time.time(), holds=holds)
         if has_leases(conditions) and not loop.leader:
             print_leader(None, console(), time.time(), leased=True)
     if not finished:

@@ -59,7 +59,7 @@ def _warned(reported: _Reported, tasks: Sequence[Task], swarm: SwarmView) -> _Re
     if not tasks or reported.state != State.SYNCED:
         return reported
     by_node = grouped((swarm.node_names.get(task.node, task.node), task) for task in tasks)
-    warnings = [_warning(node, by_node[node], swarm) for node in sorted(by_node)]
+    warnings: list[str] = [_warning(node, by_node[node], swarm) for node in sorted(by_node)]
     message = "; ".join(filter(None, (reported.message, *warnings)))
     reason = Reason.NODE_LOST if reported.reason == Reason.UP_TO_DATE else reported.reason
     return replace(reported, reason=reason, message=message)
