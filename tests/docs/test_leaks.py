@@ -15,7 +15,6 @@ from tests.support.database import Database
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.leases import ASKS, PATH, LeasedDatabase
 from tests.support.postgres import Postgres
-from tests.support.processes import eventually
 from tests.support.swarm import PrivateSwarm
 
 pytestmark = pytest.mark.delivery
@@ -38,7 +37,6 @@ _COMMANDS = {
     "static: rotate": ("A static pair", "rotate-role"),
     "pipeline: lease": ("A lease that a pipeline wrote", "vault kv get"),
     "pipeline: revoke": ("A lease that a pipeline wrote", "vault lease revoke"),
-    "pipeline: proof": ("A lease that a pipeline wrote", "vault lease lookup"),
     "own: tokens": ("The bridge's own credential", "auth/token/accessors"),
     "mount: paths": ("A whole mount", "vault kv patch"),
 }
@@ -56,6 +54,13 @@ def _block(name: str) -> str:
 def test_no_command_of_the_page_is_left_out() -> None:
     every = [block for text in sections(_PAGE).values() for block in blocks(text)]
     assert sorted(every) == sorted(map(_block, _COMMANDS))
+
+
+def test_without_jq_no_value_is_written_awaited_or_destroyed(tmp_path) -> None:
+    stubs = "PATH=; version=1; vault() { echo vault >> calls; }; sleep() { exit 9; }"
+    script = "\n".join((stubs, _block("value: write"), _block("value: destroy")))
+    bash(script, tmp_path, {}, 1)
+    assert not (tmp_path / "calls").exists()
 
 
 @pytest.fixture
@@ -198,7 +203,7 @@ def test_a_dynamic_role_at_once_in_other_ways(lab: Lab, make: Make, way: str) ->
     creds = f"{leased.database.mount}/creds/app"
     all_of_them = {"database/creds/shop": creds}
     _run(lab, (way,), all_of_them if way == "dynamic: all" else {"shop_dsn": lab.name("db")})
-    eventually(lambda: not leased.can_login(former))
+    assert not leased.can_login(former)
     leased.settle_on(2)
     assert leased.can_login(leased.credential())
 
@@ -251,7 +256,7 @@ def test_a_lease_that_a_pipeline_wrote(lab: Lab, make: Make) -> None:
     bridge = _started(leased)
     former = leased.credential()
     replacements = {"secret/ledger/db": f"{lab.mount}/{PATH}"}
-    _run(lab, ("pipeline: lease", "pipeline: revoke", "pipeline: proof"), replacements, 2)
+    _run(lab, ("pipeline: lease", "pipeline: revoke", "dynamic: proof"), replacements, 2)
     assert not leased.can_login(former)
     bridge.wait_for("held", reason="LeaseVanished")
     assert lab.versions("db") == {1}
