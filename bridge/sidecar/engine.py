@@ -109,6 +109,17 @@ class Engine:
                 return b64decode(self.api.inspect_config(reference["ConfigID"])["Spec"]["Data"])
         return None
 
+    def remove_config(self, config_id: str) -> None:
+        """Remove a Docker config, unless it is gone already."""
+        with suppress(docker.errors.NotFound):
+            self.api.remove_config(config_id)
+
+    def discard_network(self, name: str) -> None:
+        """Try to remove the network of a service that was just removed."""
+        time.sleep(1)  # Swarm refuses until it has told the service's task to stop
+        with suppress(docker.errors.APIError):
+            self.api.remove_network(name)
+
     def leader(self, instance: str) -> Holder | None:
         """Return the bridge that leads an instance, if any."""
         try:

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from contextlib import suppress
-
-import docker
 
 from bridge.model.swarm.service import STACK
 from bridge.sidecar.deployment import name_prefix
@@ -29,5 +26,4 @@ def remove_unused(engine: Engine, config_ids: Iterable[str]) -> None:
             container = spec["TaskTemplate"].get("ContainerSpec") or {}
             unused -= {reference["ConfigID"] for reference in container.get("Configs") or ()}
     for config_id in sorted(unused):
-        with suppress(docker.errors.NotFound):
-            engine.api.remove_config(config_id)
+        engine.remove_config(config_id)

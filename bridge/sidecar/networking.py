@@ -37,9 +37,9 @@ class Networking:
         )
 
     @classmethod
-    def of_compose(cls, service: Json, definitions: Json, stack: str) -> Networking:
+    def of_compose(cls, service: Json, definitions: Json | None, stack: str) -> Networking:
         """Read a service of a stack file, whose top-level ``networks`` are ``definitions``."""
-        definitions = {"default": None, **definitions}
+        definitions = {"default": None, **(definitions or {})}
         own, external = [], []
         for key in service.get("networks") or ("default",):
             definition = definitions[key] or {}

@@ -96,7 +96,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             proxy_user=str(proxy.get("user", "")),
             guarded=_is_guard(proxy),
             networking=Networking.of_compose(
-                bridge, data.get("networks") or {}, environ.get("BRIDGE_STACK", "bridge")
+                bridge, data.get("networks"), environ.get("BRIDGE_STACK", "bridge")
             ),
         )
     except NOT_UNDERSTOOD as error:

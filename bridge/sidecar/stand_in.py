@@ -10,9 +10,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from contextlib import ExitStack, suppress
-
-import docker
+from contextlib import ExitStack
 
 from bridge.errors import ConfigError, Problem, SwarmRefused
 from bridge.model.swarm.service import STACK
@@ -79,7 +77,7 @@ def _start(engine: Engine, launcher: Launcher, wanted: Networking, name: str) ->
         if is_isolated and wanted.networks - existing.keys():
             # The stack's own network, which leads out of the swarm, comes with the first deploy.
             engine.api.create_network(name, driver="overlay", labels=labels)
-            undo.callback(_remove_network, engine, name)
+            undo.callback(engine.discard_network, name)
             networks.append(name)
         template = engine.idle_task(launcher.image, _LIFETIME, wanted.container_fields())
         template["Networks"] = [{"Target": network} for network in networks]
@@ -98,12 +96,6 @@ def _require_external(wanted: Networking, existing: Json, launcher: Launcher) ->
             " `docker network ls -f scope=swarm` lists, or create it"
         )
         raise ConfigError((Problem(str(launcher.stack_file), 0, "networks", message),))
-
-
-def _remove_network(engine: Engine, name: str) -> None:
-    time.sleep(1)  # Swarm refuses until it has told the removed service's task to stop
-    with suppress(docker.errors.APIError):
-        engine.api.remove_network(name)
 
 
 def _wait_until_running(engine: Engine, service: Json) -> None:

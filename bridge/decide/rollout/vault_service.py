@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.services.sealing import failed_at, sealing_version
+from bridge.decide.versions.sealing import failed_at, sealing_version
 from bridge.model.advice.step import Command, Step
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from bridge.decide.services.sealing import sealing_versions
 from bridge.decide.versions.commands import (
     by_operator,
     cancelled,
@@ -16,6 +15,7 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
+from bridge.decide.versions.sealing import sealing_versions
 from bridge.model.advice.spelling import Spelling
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Do, OperatorRequest, pause_of

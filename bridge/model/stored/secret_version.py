@@ -492,6 +492,10 @@ def _deletion(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
+def _seals(labels: Mapping[str, str]) -> Mapping[str, str]:
+    return read_by_name(labels, SEALED, str) or _EMPTY_MAP
+
+
 def _deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
     return read_by_name(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
 
@@ -526,7 +530,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_by_name(marks, BLOCKED, Blocked.read) or _EMPTY_MAP,
-        sealed=read_by_name(marks, SEALED, str) or _EMPTY_MAP,
+        sealed=_seals(marks),
         deploys=_deploys(marks),
         about=service_ids,
         asked=OperatorRequest.read(labels[ASKED]) if ASKED in labels else None,

@@ -18,4 +18,4 @@ def test_only_its_own_unused_configs_are_removed():
     service = {"Spec": spec(present), "PreviousSpec": spec(previous)}
     engine.api.services.return_value = [plugin, service]
     remove_unused(engine, own_configs(engine, "b"))
-    engine.api.remove_config.assert_called_once_with(unused)
+    engine.remove_config.assert_called_once_with(unused)

@@ -1,0 +1,137 @@
+"""A failed rollout that has sealed Vault is not repeated without an operator."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.vault_service import check_vault_services
+from bridge.decide.versions.cautions import retry_moves_a_service
+from bridge.guard import shown
+from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.vault_server import seems_a_vault_server
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.labels import ASKED, BLOCKED, GOOD, ROLL, SEALED
+from tests.support.builders import (
+    NOW,
+    actions_of,
+    desired_of,
+    document,
+    plan_of,
+    reference,
+    secret_of,
+    service_of,
+    wanted,
+    world_of,
+)
+
+AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed")
+SEAL = {f"{SEALED}id-vault": timestamp(NOW - 900)}
+FIRST = secret_of(1, labels={GOOD: timestamp(NOW - 9000)})
+RECORD = RollRecord(before=(reference("db_v1").recorded(),), index=9, at=timestamp(NOW - 5))
+OPEN = {f"{ROLL}id-vault": RECORD.write()}
+BLOCK = Blocked(reason=Reason.CANNOT_START, why="w", at=timestamp(NOW - 900), back=True)
+
+
+def failure(by=By.FAILURE, ago=900):
+    return {aside_label("id-vault"): Quarantine(by, timestamp(NOW - ago), "w").write()}
+
+
+def world(labels, newest=3, *, on="db_v1", seems_vault=True, answer=None):
+    """Return a world whose second version has the labels."""
+    secrets = [FIRST, secret_of(2, labels=labels), *map(secret_of, range(3, newest + 1))]
+    service = service_of("vault", on, seems_vault=seems_vault)
+    return world_of(answer or document(newest), secrets, [service])
+
+
+def rolled(world, desired=None):
+    updates = actions_of(plan_of(desired or desired_of("vault"), world), RollService)
+    return [(update.service_id, swap.to_name) for update in updates for swap in update.swaps]
+
+
+@pytest.mark.parametrize(
+    ("labels", "changes", "is_noted"),
+    [
+        (OPEN, {"on": "db_v2"}, True),
+        (failure(ago=5), {}, True),
+        (failure(ago=900), {}, False),
+        (failure(ago=5) | SEAL, {}, False),
+        (failure(ago=5), {"seems_vault": False}, False),
+        (failure(ago=5), {"answer": None}, False),
+        ({}, {}, False),
+    ],
+)
+def test_only_an_outage_around_the_rollout_is_noted(labels, changes, is_noted):
+    plan = plan_of(desired_of("vault"), world(labels, 2, **{"answer": AWAY} | changes))
+    assert any(SEAL.keys() & note.put for note in actions_of(plan, Annotate)) == is_noted
+
+
+@pytest.mark.parametrize(
+    ("mark", "newest"),
+    [(failure(), 3), (failure(By.SUSPECT), 2), ({f"{BLOCKED}id-vault": BLOCK.write()}, 2)],
+)
+def test_each_kind_of_try_waits_only_after_a_failure_with_a_seal(mark, newest):
+    assert rolled(world(mark, newest))
+    assert rolled(world(SEAL, newest))  # as after `retry`
+    held = world(mark | SEAL, newest)
+    assert not rolled(held)
+    assert any(hold.reason == Reason.ROLL_FAILED for hold in plan_of(desired_of(), held).holds)
+    assert retry_moves_a_service(held.swarm.mirrors_of("default", "db"), held.swarm)
+
+
+@pytest.mark.parametrize("newest", [2, 3])
+def test_the_rollback_does_not_wait(newest):
+    assert rolled(world(OPEN | failure() | SEAL, newest, on="db_v2")) == [("id-vault", "db_v1")]
+
+
+def test_the_hold_ends_once_the_service_has_a_later_version():
+    assert rolled(world(failure() | SEAL, 4, on="db_v3"))
+
+
+@pytest.mark.parametrize(("ago", "passes"), [(5, True), (1000, False)])
+def test_only_a_rotate_after_the_failure_passes(ago, passes):
+    request = OperatorRequest(do=Do.ROTATE, at=timestamp(NOW - ago))
+    swarm = world(failure() | SEAL, 2).swarm
+    secrets = [*swarm.secrets, secret_of(3, labels={ASKED: request.write()})]
+    assert bool(rolled(world_of(document(3), secrets, swarm.services))) == passes
+
+
+def test_its_other_secrets_wait_and_other_services_do_not():
+    secrets = [*world(failure() | SEAL).swarm.secrets, *(secret_of(n, name="key") for n in (1, 3))]
+    services = service_of("vault", "db_v1", "key_v1", seems_vault=True), service_of("web", "db_v1")
+    desired = desired_of(secrets=[wanted("db", "vault", "web"), wanted("key", "vault")])
+    desired = replace(desired, rollout=replace(desired.rollout, max_in_flight=2))
+    assert rolled(world_of(document(3), secrets, services), desired) == [("id-web", "db_v3")]
+
+
+def test_pruning_keeps_the_version_that_holds_the_service():
+    removals = actions_of(plan_of(desired_of("vault"), world(failure() | SEAL, 6)), RemoveSecret)
+    assert {removal.docker_name for removal in removals} == {"db_v3", "db_v4"}
+
+
+@pytest.mark.parametrize("seems_vault", [True, False])
+def test_check_warns(seems_vault):
+    swarm = world({}, seems_vault=seems_vault).swarm
+    assert any(check_vault_services(desired_of("vault"), swarm)) == seems_vault
+
+
+@pytest.mark.parametrize(
+    ("name", "container", "expected"),
+    [
+        ("a", {"Image": "example.net:5000/hashicorp/vault:1.19@sha256:00"}, True),
+        ("a", {"Image": "openbao/openbao-ubi", "Args": ["server"]}, True),
+        ("a", {"Command": ["sh", "-c", "/bin/bao server & bao operator init"]}, True),
+        ("a", {"Env": ["VAULT_LOCAL_CONFIG={}"]}, True),
+        ("infra_vault-2", {}, True),
+        ("shop_vault", {"Image": "hashicorp/vault", "Args": ["agent"]}, False),
+        ("vault_web", {"Image": "vaultwarden/server", "Env": ["VAULT_ADDR=a"]}, False),
+        ("vault-bridge", {"Image": "vault-swarm-bridge:1"}, False),
+    ],
+)
+def test_a_server_is_recognised_also_behind_the_guard(name, container, expected):
+    spec = {"Name": name, "TaskTemplate": {"ContainerSpec": container}}
+    assert seems_a_vault_server(spec) == expected
+    assert seems_a_vault_server(shown.service({"Spec": spec})["Spec"]) == expected
