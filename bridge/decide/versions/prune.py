@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.services.sealing import sealing_versions
 from bridge.decide.versions.commands import former_of
+from bridge.decide.versions.sealing import sealing_versions
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.configuration.desired import Retain
@@ -75,9 +75,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
         return Pruning(tuple(removals), ())
     kept = last_usable(own, target.secret.source) | (_retained(own, target, retain) - destroyed)
     kept |= _still_valid(target) | _newest_good(target) | _default_of_rollback(target, retain)
-    # Their labels keep Vault's service from the next try. Only a destroyed KV value cannot stay.
-    sealing = sealing_versions(target.mirrors, swarm)
-    kept |= {version.id for version in sealing if version.leased or version.id not in destroyed}
+    kept |= _holding_vault(target, destroyed, swarm)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -96,6 +94,13 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
             why = f"unused, and {cause}"
         removals.append(_removal(target, version, why))
     return Pruning(tuple(removals), tuple(wake))
+
+
+def _holding_vault(target: Target, destroyed: Collection[str], swarm: SwarmView) -> set[str]:
+    """Return the ids of the versions whose labels keep Vault's service from its next try."""
+    sealing = sealing_versions(target.mirrors, swarm)
+    # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
+    return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
 def _newest_good(target: Target) -> set[str]:
