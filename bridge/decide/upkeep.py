@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.first_tasks import failed_alias_marks, first_task_marks
+from bridge.decide.rollout.placement import has_had_no_node
 from bridge.decide.rollout.proof import proved_version
 from bridge.decide.rollout.records import blocks_over, records_over
 from bridge.decide.rollout.service import ServiceRollout
@@ -124,9 +125,11 @@ def _deletion_times(target: Target, context: Context) -> list[float]:
 def good_mark(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Mark the newest version good once all services but jobs are done, and each file has run."""
+    """Mark the newest version good once its services have proved it."""
     if version := proved_version(target, rollouts, context):
         why = "it is good: every service has converged and baked on it"
+        if absent := [r.service.name for r in rollouts if has_had_no_node(r, version)]:
+            why += f", apart from {', '.join(absent)}, which cannot be scheduled"
         put = {GOOD: timestamp(context.now)}
         yield Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put)
 

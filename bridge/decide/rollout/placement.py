@@ -44,7 +44,7 @@ def _frees_alias(binding: Binding) -> bool:
 
 
 def cannot_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a service has had no task on a version, and no node will give it one."""
+    """Return whether a service has no task that tries a version, and no node will take one."""
     service = rollout.service
     if rollout.context.swarm.no_node_for(service) is None:
         return False
@@ -55,6 +55,11 @@ def cannot_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
         if has_started and version.id in task.secret_ids:
             return False  # that task gives the verdict
     return True
+
+
+def has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a service cannot try a version, and has not baked on it earlier either."""
+    return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
 
 
 def report_unplaced(rollout: ServiceRollout) -> None:

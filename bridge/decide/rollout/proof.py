@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.placement import cannot_try
+from bridge.decide.rollout.placement import cannot_try, has_had_no_node
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.failing import fails_after_all
@@ -77,7 +77,7 @@ def _has_untried_file(
         is_unproven_job = rollout.reruns and not _job_has_proved(rollout, version)
         if is_unproven_job and not version.has_baked(rollout.service.id):
             undecided.add(rollout.service.id)  # its task may have started, and be about to fail
-        if _has_had_no_node(rollout, version):
+        if has_had_no_node(rollout, version):
             undecided.add(rollout.service.id)
     return bool(untried_by(version, target.secret, context.swarm, undecided=undecided))
 
@@ -86,13 +86,9 @@ def _is_proved(version: SecretVersion, rollouts: Sequence[ServiceRollout]) -> bo
     """Return whether a server has run a version; a job counts only where there is no server."""
     servers = [rollout for rollout in rollouts if not rollout.reruns]
     if servers:
-        placed = (server for server in servers if not _has_had_no_node(server, version))
+        placed = (server for server in servers if not has_had_no_node(server, version))
         return any(has_run_on(server.service, version, server.context.swarm) for server in placed)
     return any(_job_has_proved(rollout, version) for rollout in rollouts)
-
-
-def _has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
 
 
 def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:

@@ -136,6 +136,7 @@ def test_a_version_becomes_good_without_a_service_that_could_not_try_it(has_cras
         tasks.append(task_of(old, "db_v2", state="failed", desired_state="shutdown"))
     plan = plan_of(desired_of("api", "old"), world_with(BAKED, [api, old], tasks))
     assert (labels.GOOD in marks(plan)) != has_crashed
+    assert all("old" in note.why for note in actions_of(plan, Annotate) if labels.GOOD in note.put)
     assert labels.UNUSED not in marks(plan)
     assert plan.conditions[0].reason == Reason.CANNOT_BE_SCHEDULED
 
