@@ -82,8 +82,11 @@ def test_labels_of_layout_2_keep_their_meaning(release):
     assert credential.lease_role == credential.identity.source
 
 
-@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9", "c83e6de5"])
-def test_aliases_of_layout_3_keep_their_meaning(release):
+@pytest.mark.parametrize(
+    ("release", "recorded"),
+    [("70793cf3", ["password"]), ("fa833ea9", ["password"]), ("c83e6de5", ["user", "password"])],
+)
+def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
     view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-named")
     aliases = view.aliases_of("shop-bridge", "shop-named")
@@ -92,7 +95,7 @@ def test_aliases_of_layout_3_keep_their_meaning(release):
         ("shop-named_password", "password", second.id),
     }
     # Tasks that have the alias from before the switch count as using the first version.
-    assert list(first.former_aliases.values()) == ["password"]
+    assert list(first.former_aliases.values()) == recorded
     assert second.good
     assert first.unused
 
