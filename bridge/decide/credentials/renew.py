@@ -191,6 +191,7 @@ def _keep(
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
     ending = generation.mirror.identity.source.ending
+    fixed_end = _fixed_end(generation)
     if not newest:
         return Need(
             f"its {_CREDENTIAL_NAMES[ending]} is kept until no task uses it", decision=decision
@@ -201,15 +202,20 @@ def _keep(
         if issue_reason:
             return Need("a new credential is issued", why=issue_reason, decision=decision)
         # Without renewals, the next rotation is the next step even while this one is unfinished.
-        is_fixed = generation.lease is not None and not generation.lease.renewable
-        if due.at is not None and (not due.open or (is_fixed and due.at > now)):
+        if due.at is not None and (not due.open or (fixed_end and due.at > now)):
             rotation = _next_rotation(generation, due, due.at, context)
             return replace(rotation, why=due.why, by_expiry=due.by_expiry, decision=decision)
     if ending == Ending.ROTATION:
         return Need("nothing, its password stays valid", decision=decision)
-    if generation.lease and not generation.lease.renewable:
-        return Need("its credential expires", generation.lease.ends, decision=decision)
+    if fixed_end:
+        return Need("its credential expires", fixed_end, decision=decision)
     return Need("its lease is renewed", lease_at, decision=decision)
+
+
+def _fixed_end(generation: Generation) -> float | None:
+    """Return the expiry of a credential that cannot be renewed; None for any other."""
+    lease = generation.lease
+    return lease.ends if lease and not lease.renewable else None
 
 
 def _next_rotation(generation: Generation, due: Due, due_at: float, context: Context) -> Need:

@@ -155,9 +155,7 @@ def reason_of(service: Service, error: str) -> tuple[Reason, str]:
 
 def steps_for_block(service: Service, versions: Iterable[SecretVersion], message: str) -> Steps:
     """Return the steps for a service's blocked rollout; none if the usual ones fit."""
-    blocks = filter(None, (version.blocks.get(service.id) for version in versions))
-    latest = max(blocks, key=lambda block: block.at, default=None)
-    if latest and latest.short_run:
+    if any(version.is_blocked_by_short_run(service.id) for version in versions):
         return AFTER_SHORT_RUN
     return steps_for_error(service, message)
 

@@ -395,6 +395,11 @@ class SecretVersion:
         """Return whether the rollout to a service is blocked and no retry is in progress."""
         return self.block_for(service_id) is not None
 
+    def is_blocked_by_short_run(self, service_id: str) -> bool:
+        """Return whether Swarm rolled a worker back because its run ended within ``monitor``."""
+        block = self.block_for(service_id)
+        return block is not None and block.short_run
+
     def open_record(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if that rollout has not finished."""
         record = self.records.get(service_id)
