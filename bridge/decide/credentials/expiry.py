@@ -75,19 +75,22 @@ def _alarm_time(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
         # It may end at any moment, unless it is being renewed.
         is_pending = lifetime.failure is None or lifetime.failure.reason == Reason.LOOKING_AGAIN
         return _AT_ONCE if obstacle and not is_pending else _NEVER
-
-    time_for_rollouts = min(2 * timeout, lifetime.length / 2)
     if obstacle is None and source.is_renewed_by_vault:
         return _NEVER  # a single static role gets its next password only when this one ends
-    if obstacle is None:
-        notice = time_for_rollouts / 2  # the forced rollout may still succeed
-    elif lifetime.failure and source.has_lease:
-        notice = lifetime.length * IN_DANGER  # a short outage wakes nobody
-    elif obstacle == NO_SUCCESSOR or source.is_renewed_by_vault:
-        notice = time_for_rollouts  # the successor comes from outside, and may come late
-    else:
-        notice = max(time_for_rollouts, rules.rotate_before * lifetime.length / 2)
-    return lifetime.ends - notice
+    return lifetime.ends - _notice(deadline, rules, timeout)
+
+
+def _notice(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
+    """Return the seconds by which the alarm precedes a known end."""
+    lifetime, source = deadline.lifetime, deadline.generation.mirror.identity.source
+    time_for_rollouts = min(2 * timeout, lifetime.length / 2)
+    if deadline.obstacle is None:
+        return time_for_rollouts / 2  # the forced rollout may still succeed
+    if lifetime.failure and source.has_lease:
+        return lifetime.length * IN_DANGER  # a short outage wakes nobody
+    if deadline.obstacle == NO_SUCCESSOR or source.is_renewed_by_vault:
+        return time_for_rollouts  # the successor comes from outside, and may come late
+    return max(time_for_rollouts, rules.rotate_before * lifetime.length / 2)
 
 
 def _alarms(alike: Sequence[Deadline], context: Context) -> Iterator[Hold]:
