@@ -6,7 +6,7 @@ from bridge.former_paths import FormerPaths
 
 sys.meta_path.append(FormerPaths())
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""
 
 LEAST_ENGINE_API = "1.41"

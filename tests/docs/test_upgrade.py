@@ -21,7 +21,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(1800)]
 
-PREVIOUS = "fa833ea9"
+PREVIOUS = "c83e6de5"
 """The commit of the release that is upgraded."""
 
 _SECRET = """\
@@ -30,6 +30,7 @@ _SECRET = """\
     format: json
     alias: true
     lease: {{grace: 2s}}
+    services: {{shop_worker: {{kind: worker}}}}
 """
 
 
@@ -58,12 +59,12 @@ def _install_previous_release(site: Site) -> None:
     site.manager.edit("bridge.yaml", "  db_password:\n", f"{secret}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
     site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
-    site.sh(f"vault-bridge policy --commands | sh\n{deploy}")
+    site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
     eventually(lambda: "shop_db" in site.swarm.secret_names())
 
 
 class Shop:
-    """A stack that names the alias, and whose two tasks log in all the time."""
+    """A stack that names the alias, with a migration, a worker, and two tasks that log in."""
 
     def __init__(self, site: Site, load: LoginLoad) -> None:
         self.site = site
@@ -83,8 +84,17 @@ class Shop:
             "healthcheck": health,
             "deploy": {"replicas": 2, "endpoint_mode": "dnsrr", "update_config": update},
         }
+        services = {"api": api}
+        for name, command, restart in (("migrate", "true", "none"), ("worker", "sleep 10", "any")):
+            services[name] = {
+                "image": IMAGE,
+                "command": command,
+                "stop_signal": "KILL",
+                "secrets": ["shop_db"],
+                "deploy": {"endpoint_mode": "dnsrr", "restart_policy": {"condition": restart}},
+            }
         secrets = {"shop_db": {"external": True}}
-        stack = {"version": "3.8", "services": {"api": api}, "secrets": secrets}
+        stack = {"version": "3.8", "services": services, "secrets": secrets}
         (site.manager.home / "shop.yml").write_text(json.dumps(stack))
 
     def deploy(self) -> None:
@@ -130,6 +140,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         shop.deploy()
         shop.rotate()
         tasks, users = shop.tasks(), site.database.users()
+        configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
 
         import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
         new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", _image_in(steps))
@@ -144,6 +155,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
         shop.rotate()
         print(load.totals())
+        assert site.sh("cat /etc/vault-bridge/bridge.yaml") == configuration
         assert len(load.users_seen()) == 3
         assert load.refusals() == load.others() == []
         assert site.refusals() == []
