@@ -116,7 +116,7 @@ def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | No
     leases = [(version, version.leased) for version in versions if version.leased]
     settled = _newest_settled((version for version, lease in leases if not lease.over), swarm)
     if settled is None:
-        return _single("a generation that is good") if leases else None
+        return _single("a credential that all services have stayed up on") if leases else None
     alive = [version for version, lease in leases if not lease.ended and version.id != settled.id]
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
     if not alive:
@@ -144,5 +144,5 @@ def maybe_due(versions: Sequence[SecretVersion]) -> Awaited:
     """
     newest_lease = versions[0].leased if versions else None
     if newest_lease and newest_lease.over:
-        return _single("the next generation")
-    return _single("the next generation, if one is due")
+        return _single("the next credential")
+    return _single("the next credential, if one is due")

@@ -15,7 +15,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 
-STATE_IS_LOST = "the state config is gone, and with it what was paused"
+STATE_IS_LOST = "the Docker config that records pauses and approvals is gone"
 
 
 @dataclass(frozen=True)

@@ -175,7 +175,7 @@ class _Switch:
         if unproven := target.unproven.get(self._version.id):
             return self._hold(unproven.message, waits=unproven.waits)
         if lacking and target.secret.leased:
-            return self._hold(f"{lacking}; a new generation follows", waits=target.hold is None)
+            return self._hold(f"{lacking}; a new credential follows", waits=target.hold is None)
         if lacking:
             return self._hold(lacking, waits=False)
         needs_vault = self._aliases.missing or self._aliases.outdated
@@ -214,7 +214,7 @@ class _Switch:
 
     def _not_recorded(self) -> Hold | None:
         if any(self._ids & _unrecorded(v, self._swarm).keys() for v in self._target.own):
-            return self._hold("its present version has yet to record it", waits=True)
+            return self._hold("the bridge has yet to label its present version", waits=True)
         return None
 
     def _in_a_spec(self) -> Hold | None:

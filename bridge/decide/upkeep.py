@@ -127,7 +127,7 @@ def good_mark(
 ) -> Iterator[Annotate]:
     """Mark the newest version good once its services have proved it."""
     if version := proved_version(target, rollouts, context):
-        why = "it is good: every service has converged and baked on it"
+        why = "it is good: every service runs it and has stayed up"
         if absent := [r.service.name for r in rollouts if has_had_no_node(r, version)]:
             why += f", apart from {', '.join(absent)}, which cannot be scheduled"
         put = {GOOD: timestamp(context.now)}

@@ -269,7 +269,7 @@ class Operator:
         newest = versions[0].identity.version if versions else 0
         request = self._request(Do.ROTATE, why, to=newest, at_once=at_once or first, first=first)
         revocation = "; the current credentials will be revoked first" if first and newest else ""
-        reply = f"A new generation of {name} will be created{revocation}."
+        reply = f"A new credential of {name} will be issued{revocation}."
         opening = opening_of(self._desired.rollout.windows, self._clock())
         if opening is not None and not first:
             reply += (

@@ -41,7 +41,7 @@ def pause_after_loss(lost: Generation, newest: SecretVersion, context: Context) 
     if until <= context.now:
         return None
     message = (
-        f"{why_vanished(lost)}; {_describe(losses)} The next generation is made at"
+        f"{why_vanished(lost)}; {_describe(losses)} The next credential is issued at"
         f" {timestamp(until)}"
     )
     reason = Reason.LEASE_UNSTABLE

@@ -301,7 +301,7 @@ def _leave_untouched(generation: Generation, now: float, *, ends: bool) -> Need:
     if generation.stage != Stage.FOREIGN:
         return Need("it is looked up again")
     if ends:
-        why = "what it names is not ours, and nothing uses it"
+        why = "its lease is not this bridge's, and nothing uses it"
         mark_ended = Decision(chains=one_by_one(ended(version, now, why)))
         return Need("its Docker secret is removed", decision=mark_ended)
     message = (

@@ -225,7 +225,7 @@ def _by_schedule(
         return _open_rotation_hold(live, context)
     if wanted and opening is not None:
         name = live[0].mirror.secret
-        message = f"a new generation is made at {timestamp(opening)} (rollout.windows)"
+        message = f"a new credential is issued at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
     return None
 
@@ -238,7 +238,7 @@ def _open_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | 
         return None  # its rollout is reported instead
     if not former:
         return None
-    message = f"a new generation waits for the revocation of {former[0].docker_name}"
+    message = f"a new credential waits for the revocation of {former[0].docker_name}"
     users = needed_by(former, context.swarm)
     if users:
         message += f" ({users})"
@@ -310,7 +310,7 @@ def _with_early_rotation(
     due = due_of(target, generations, context)
     if due.open or not due.has_come(context.now + context.rollout.timeout):
         return target
-    why = f"{due.why}; a service of its is rolled now anyhow"
+    why = f"{due.why}; one of its services is updated now anyway"
     return _with_new_generation(target, generations, Reason.ROTATION_DUE, why, context)
 
 
@@ -393,7 +393,7 @@ def _after_failure(
     name, why = version.secret, marks[0].why
     if spent >= MOST_TRIES and has_fallback and not _is_locked_out(in_use):
         # The budget is spent and services have a credential, so an operator has time to act.
-        problem = f"{tries} generations failed one after the other"
+        problem = f"{tries} new credentials failed one after the other"
         if did_not_help:
             problem = f"tasks keep crashing, and {version.docker_name} did not help"
         message = f"{problem} ({why})"
@@ -402,7 +402,7 @@ def _after_failure(
         wake = until if until < inf else None
         return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message, until=wake)
     message = (
-        f"{version.docker_name} failed ({why}); the next generation is made at {timestamp(until)}"
+        f"{version.docker_name} failed ({why}); the next credential is issued at {timestamp(until)}"
     )
     return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 
@@ -527,14 +527,14 @@ def _with_new_generation(
 
     name, current = create.secret, usable[0]
     if _must_roll_back_first(usable, context):
-        message = f"a new generation waits for the rollback from {current.mirror.docker_name}"
+        message = f"a new credential waits for the rollback from {current.mirror.docker_name}"
         hold = Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
         return replace(target, hold=hold, failing=current.mirror)
     standby = standby_of(current, context)
     if standby and standby.imminent:
         # Vault would replace the new password before services could leave it again.
         message = (
-            f"a new generation waits until Vault has rotated {standby.role} by its schedule, at"
+            f"a new credential waits until Vault has rotated {standby.role} by its schedule, at"
             f" {timestamp(standby.at)}"
         )
         hold = Hold(secret=name, reason=Reason.WAITING_FOR_TURN, message=message, waits=True)
@@ -570,13 +570,13 @@ def _role_in_use_hold(
     if why_needed is None:
         return None
     name = create.secret
-    message = f"a new generation needs the role {create.role} ({why_needed})"
+    message = f"a new credential needs the role {create.role} ({why_needed})"
     if not _is_split(live, swarm):
         return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
     command: Literal["resume", "retry"] = "resume" if rolled_back(live[0]) else "retry"
     older = live[-1].identity.version  # without `--to`, a generation that failed is skipped
     steps = (
-        Step("move all services to the newer generation", Command(command)),
+        Step("move all services to the newer credential", Command(command)),
         Step("move them all to the older one", Command("rollback", to=older)),
     )
     return Hold(secret=name, reason=Reason.RETIRING, message=message, steps=steps)

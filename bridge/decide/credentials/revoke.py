@@ -43,7 +43,7 @@ TRIED_AGAIN = 120.0
 MOST_SPARE = 2
 """Credentials of a secret that are kept valid while nothing uses them (I14)."""
 
-GOES_ON = "its credential goes on in another one"
+GOES_ON = "a newer version has the same credential"
 
 _RETIRABLE_STAGES = frozenset((Stage.ALIVE, Stage.VANISHED, Stage.FOREIGN, Stage.UNKNOWN))
 _REMOVAL_FOLLOWS = "its Docker secret is removed"

@@ -44,7 +44,7 @@ UNSEEN = 1.0  # how long a read may still show a service as it was before an upd
 NEARLY = 60.0  # how long an update waits for a new credential that could share it
 
 _COMMAND_FIRST = "an operator's command is carried out first"
-_OTHER_FIRST = "waits until the other had its turn"
+_OTHER_FIRST = "waits until the service has tried another secret's version"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -50,7 +50,7 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
             retry = replace(mark, at=at, seen="", back=False, again=True)
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
-            why = "its failure may have had another cause, so it has its turn alone"
+            why = "its failure may have had another cause, so it is tried alone"
             put[aside_label(service.id)] = Quarantine(By.SUSPECT, at, why, tried=True).write()
         written = version.open_record(service.id)
         if binding.alone or not written or replace(written, at=at) != record:
@@ -179,7 +179,7 @@ def close(rollout: ServiceRollout, change: SecretChange) -> None:
     """Close a record, and drop the marks of earlier failures: the version has stayed up."""
     service, version = rollout.service, change.version
     deferred = service.is_job or not service.desired_tasks
-    why = f"{service.name} has converged and baked"
+    why = f"{service.name} runs it and has stayed up"
     if deferred:
         why = f"{service.name} has no task, and its next ones will show whether they work on it"
     record = replace(change.record, done=timestamp(rollout.context.now), untried=deferred)

@@ -332,7 +332,7 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
         return exits
     unfinished = progress.lacks_tasks or progress.stale
     if unfinished and not time_left(service, observed.watch, context.rollout):
-        return f"no new task became good in {context.rollout.timeout:g} s; {progress.story}"
+        return f"no new task became healthy in {context.rollout.timeout:g} s; {progress.story}"
     version_ids = [change.version.id for change in changes]
     return refused_login(service, version_ids, context) or observed.refuted
 
@@ -409,7 +409,7 @@ def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) 
         if baked_at <= now:
             verdict.retry_after_cure(rollout, change)  # first: a closed record would not prompt it
             records.close(rollout, change)
-            reason, message = Reason.CONVERGED, "every task is on it and has baked"
+            reason, message = Reason.CONVERGED, "every task runs it and has stayed up"
             if rollout.service.is_job or not rollout.service.desired_tasks:
                 message = "its spec has it, and no task has run on it yet"
         else:

@@ -447,7 +447,10 @@ def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
         records.close(rollout, change)
         rollout.reverted.add(change.secret)
         rollout.report(
-            change.secret, State.ROLLING, Reason.CONVERGED, "it has baked between deploys"
+            change.secret,
+            State.ROLLING,
+            Reason.CONVERGED,
+            "its tasks stayed up on it between deploys",
         )
         return
     if version.has_a_try_left(service.id):

@@ -119,7 +119,7 @@ def outlived_marks(target: Target, now: float) -> list[Annotate]:
 def failing_marks(target: Target, now: float) -> Iterator[Annotate]:
     """Quarantine for all services the generation whose static role the next one needs."""
     if target.failing:
-        why = "tasks fail on it since its bake, and the next generation needs its role"
+        why = "tasks fail on it since its bake, and the next password needs its role"
         put = {aside_label(): Quarantine(By.FAILURE, timestamp(now), why).write()}
         why = f"set aside for all services: {why}"
         yield Annotate.on(target.failing, reason=Reason.ROLL_FAILED, why=why, put=put)

@@ -279,7 +279,7 @@ def _resync(target: Target, request: OperatorRequest) -> tuple[Annotate, ...] | 
         return obstacle
     if request.shape != shape:
         return (
-            f"the bridge goes by another configuration of {target.secret.name} than `resync` did:"
+            f"the bridge has another configuration of {target.secret.name} than `resync` did:"
             " let it read its own again (`systemctl reload`), then repeat this"
         )
     if target.hold:

@@ -187,7 +187,7 @@ EVENTS: Mapping[Event, About] = {
         " is that of the newest version in use; `unused` means that no service has the secret now",
     ),
     Event.CONVERGED: About("info", "one service has converged on a version", _VERSION),
-    Event.GOOD: About("info", "every service has converged and baked on a version", _VERSION),
+    Event.GOOD: About("info", "every service runs it and has stayed up on a version", _VERSION),
     Event.SET_ASIDE: About(
         "warning",
         "a version is set aside: `service`, or every service, no longer uses it",

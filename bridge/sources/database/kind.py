@@ -203,7 +203,7 @@ def _ttl_error(
     remaining = secret.lease.rotate_before * role.max_ttl
     if remaining < 2 * timeout:
         return (
-            f"a new generation is made when {span(remaining)} of {span(role.max_ttl)} are left"
+            f"a new credential is issued when {span(remaining)} of {span(role.max_ttl)} are left"
             f" (lease.rotate_before), which is less than two rolls ({span(2 * timeout)}): set"
             " the role's `max_ttl` higher, or `rotate_before`"
         )

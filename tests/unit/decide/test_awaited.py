@@ -57,4 +57,4 @@ def test_unproven_generation_is_awaited_before_any_revocation() -> None:
     view = leased_world([old, new], [service_of("api", "db_v2")]).swarm
     waiting = unended(view.mirrors_of("default", "db"), view)
     assert waiting
-    assert waiting.text == "a generation that is good"
+    assert waiting.text == "a credential that all services have stayed up on"
