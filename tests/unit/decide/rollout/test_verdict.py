@@ -481,6 +481,9 @@ def test_recovering_service_is_waited_for(
     assert not rolls(plan)
     assert {hold.waits for hold in plan.holds} == {waits}
     assert plan.finished != waits
+    if coming["state"] == "pending":
+        assert {hold.reason for hold in plan.holds} == {Reason.CANNOT_BE_SCHEDULED}
+        return
     assert {hold.message for hold in plan.holds} == {
         "waits until the service has its full number of tasks"
     }
