@@ -386,8 +386,7 @@ def lack_of_room(spec: Json, nodes: Iterable[Json]) -> str:
     if (spec.get("UpdateConfig") or {}).get("Order") != "start-first":
         return ""
     placement = spec["TaskTemplate"].get("Placement") or {}
-    available = (node for node in map(Node.read, nodes) if not node.unavailable)
-    fitting = sum(node.may_meet(placement.get("Constraints") or ()) for node in available)
+    fitting = sum(Node.read(node).may_take(placement.get("Constraints") or ()) for node in nodes)
     tasks = _task_count(spec, fitting)
     if not tasks:
         return ""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -17,7 +17,6 @@ from bridge.decide.versions.target import Target
 from bridge.model.configuration.window import Window, opening_of
 from bridge.model.stored.requests import Request
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
 from bridge.model.vault.view import VaultView
@@ -163,23 +162,17 @@ def _only_jobs_have(version: SecretVersion, swarm: SwarmView) -> bool:
     return bool(users) and all(jobs) and version.id not in swarm.back_ids
 
 
-def _awaits_a_node(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a service that cannot be scheduled keeps a generation in use."""
-    tasks = swarm.tasks_by_secret.get(version.id, ())
-    users = [swarm.service_by_id.get(task.service_id) for task in tasks]
-    users += swarm.services_by_secret.get(version.id, ())
-    if version.id in swarm.back_ids:
-        users += swarm.services_by_previous.get(version.id, ())
-        users += _services_leaving(version, swarm)
-    return any(service and swarm.no_node_for(service) for service in users)
-
-
-def _services_leaving(baseline: SecretVersion, swarm: SwarmView) -> Iterator[Service]:
-    for version in swarm.mirrors_of(baseline.instance, baseline.secret):
-        for service in swarm.services_by_secret.get(version.id, ()):
-            record = version.open_record(service.id)
-            if record and baseline.id in record.before_ids:
-                yield service
+def _awaited(
+    former: Sequence[SecretVersion], newest: SecretVersion, context: Context
+) -> list[SecretVersion]:
+    """Return the former generations that services can be expected to leave."""
+    swarm = context.swarm
+    # Jobs are never updated and prove nothing, so nothing waits for them.
+    awaited = [version for version in former if not _only_jobs_have(version, swarm)]
+    # Nor do the others wait for a service that cannot be scheduled, once they have moved on (I8).
+    if awaited and (newest.good or is_stuck(newest, (), swarm, context.now)):
+        return [version for version in awaited if version.id not in swarm.ids_awaiting_a_node]
+    return awaited
 
 
 def _shares_a_lockout(version: SecretVersion, context: Context) -> bool:
@@ -199,13 +192,9 @@ def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Con
     swarm, newest = context.swarm, usable[0].mirror
     former = [g.mirror for g in usable[1:]]
     has_third_user = newest.identity.source.ending != Ending.ROTATION
-    # Jobs are never updated and prove nothing, so nothing waits for them. A static pair must wait
-    # all the same: it has no third user.
+    # A static pair must wait for every service: it has no third user.
     if has_third_user:
-        former = [version for version in former if not _only_jobs_have(version, swarm)]
-    # Nor do the others wait for a service that cannot be scheduled, once they have moved on (I8).
-    if has_third_user and (newest.good or is_stuck(newest, (), swarm, context.now)):
-        former = [version for version in former if not _awaits_a_node(version, swarm)]
+        former = _awaited(former, newest, context)
     # The newest generation has yet to prove itself.
     if not newest.good:
         # Services that fail after their bake may do so until the next generation comes. They only

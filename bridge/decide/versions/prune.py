@@ -200,18 +200,7 @@ def _is_unsettled(target: Target, swarm: SwarmView) -> bool:
     """
     if target.current is None or target.hold or target.create or swarm.torn:
         return True
-    return any(_is_on_its_way(version, swarm) for version in target.own if version.rolling)
-
-
-def _is_on_its_way(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a version has an open rollout that goes on, forward or back."""
-    for service_id in filter(version.is_rolling_to, version.records):
-        service = swarm.service_by_id.get(service_id)
-        block = version.block_for(service_id)
-        stays_blocked = block is not None and not block.back
-        if not (stays_blocked or (service and swarm.no_node_for(service))):
-            return True
-    return False
+    return any(swarm.is_on_its_way(version) for version in target.own if version.rolling)
 
 
 def _retained(versions: Sequence[SecretVersion], target: Target, retain: Retain) -> frozenset[str]:

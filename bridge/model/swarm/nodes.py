@@ -43,6 +43,10 @@ class Node:
             attributes=attributes,
         )
 
+    def may_take(self, constraints: Iterable[str]) -> bool:
+        """Return False only if the node is known to take no new task with these constraints."""
+        return not self.unavailable and self.may_meet(constraints)
+
     def may_meet(self, constraints: Iterable[str]) -> bool:
         """Return False only if a constraint is known to exclude this node."""
         return all(map(self._may_meet, constraints))

@@ -51,16 +51,20 @@ def no_node_for(service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) 
     if unplaced and (why := _by_scheduler(service, live, nodes)):
         return NoNode(why=why, unplaced=True)
     if service.kind == Kind.GLOBAL:
-        # Swarm skips a paused node, so the rollout would time out and count against the version.
-        used = {task.node for task in live if task.running}
-        if paused := [node for node in nodes if node.id in used and node.unavailable == "paused"]:
-            return NoNode(why=_unavailable_message(paused), partly=True)
+        return _on_paused_nodes(live, nodes)
     return None
+
+
+def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> NoNode | None:
+    """Swarm skips a global service's paused nodes, so a rollout would time out and fail."""
+    used = {task.node for task in tasks if task.running}
+    paused = [node for node in nodes if node.id in used and node.unavailable == "paused"]
+    return NoNode(why=_unavailable_message(paused), partly=True) if paused else None
 
 
 def _by_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
     constraints = service.constraints or ()  # hidden ones could only exclude further nodes
-    if not nodes or any(not node.unavailable and node.may_meet(constraints) for node in nodes):
+    if not nodes or any(node.may_take(constraints) for node in nodes):
         return None
     if fitting := [node for node in nodes if node.may_meet(constraints)]:
         return _unavailable_message(fitting)

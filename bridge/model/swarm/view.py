@@ -310,6 +310,28 @@ class SwarmView:
         no_node = self.no_node_for(service)
         return no_node is not None and no_node.unplaced
 
+    @cached_property
+    def ids_awaiting_a_node(self) -> frozenset[str]:
+        """Ids of the Docker secrets that are in use by services which cannot be scheduled."""
+        ids: set[str] = set()
+        for service in filter(self.no_node_for, self.services):
+            tasks = self.tasks_by_service.get(service.id, ())
+            ids.update(service.secret_ids, service.returns_to)
+            ids.update(*(task.secret_ids for task in tasks if task.unfinished))
+            for version in self.open_records.get(service.id, ()):
+                ids.update(version.records[service.id].before_ids)
+        return frozenset(ids)
+
+    def is_on_its_way(self, version: SecretVersion) -> bool:
+        """Return whether a version has an open rollout that can go on, forward or back."""
+        for service_id in filter(version.is_rolling_to, version.records):
+            service = self.service_by_id.get(service_id)
+            block = version.block_for(service_id)
+            stays_blocked = block is not None and not block.back
+            if not (stays_blocked or (service and self.no_node_for(service))):
+                return True
+        return False
+
     def histories_on(self, secret_id: str) -> Iterator[TaskHistory]:
         """Yield the task history of each service whose Spec refers to a Docker secret."""
         return map(self.history_of, self.services_by_secret.get(secret_id, ()))
