@@ -160,6 +160,10 @@ def _cause(
     # Tasks fail for a known cause, and the bridge is replacing the credential.
     if condition.lost and condition.reason == Reason.SERVICE_UNHEALTHY:
         return Reason.LEASE_VANISHED
+    return _cause_behind_failure(condition, inner)
+
+
+def _cause_behind_failure(condition: Condition, inner: Reason | None) -> Reason | None:
     # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
     if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
         return None

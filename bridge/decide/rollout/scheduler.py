@@ -168,15 +168,19 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
         return Reason.GOING_BACK, f"its version {what}: {why}"
     if ready[0].alone:
         return Reason.TRIED_ALONE, "its failure may have had another cause, so it is tried alone"
-    return _forward_reason(rollout)
+    return _repair_reason(rollout) or _forward_reason(rollout)
 
 
-def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
-    service_id = rollout.service.id
+def _repair_reason(rollout: ServiceRollout) -> tuple[Reason, str] | None:
     if any(binding.dangling for binding in rollout.ready):
         return Reason.DRIFTED, "its spec names a Docker secret that was removed"
     if any(binding.is_repair and binding.postponed for binding in rollout.ready):
         return Reason.DRIFTED, "it gets the last good version again, since the newest one is held"
+    return None
+
+
+def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
+    service_id = rollout.service.id
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
