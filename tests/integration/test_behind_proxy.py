@@ -113,7 +113,8 @@ def test_the_cache_keeps_no_credential_alive(lab, database, leased_database, beh
         client.leases.renew_token(shortened.accessor)
         client.leases.shorten(shortened.lease, 2)
     lab.sync()
-    eventually(lambda: len(leased.users()) <= 1, 60)
+    stored = leased.labels()[1]["user"]
+    eventually(lambda: leased.users() == {stored}, 60)
     accessor = leased.labels()[1]["accessor"]
     assert lab.vault.put("auth/token/lookup-accessor", accessor=accessor)["data"]["ttl"] > 3600
 
