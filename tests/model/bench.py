@@ -27,7 +27,7 @@ from bridge.servers.vault import Vault
 from bridge.sources.units import Units
 from tests.model.process import SETTINGS, Process
 from tests.model.runs import tuples
-from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault
+from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault, Json
 
 LATE_ANSWERS = tuples(["new", "former", "none"], 6)
 
@@ -74,7 +74,8 @@ class Bench:
     """A bridge and its servers. The bridge starts with its first cycle.
 
     Attributes:
-        alone: Whether no second bridge has acted, and no cycle has used a stale read.
+        alone: Whether no second bridge has acted, and no cycle has used a stale read, since the
+            swarm was last at rest.
         former: The world that the latest cycle observed.
         plan: The plan of the latest cycle.
         reads_anew: Whether the latest cycle read both servers, and used no late or stale answer.
@@ -153,7 +154,11 @@ class Bench:
 
     def cycle(self) -> Plan:
         """Run a cycle."""
-        return self._run(self.process().step)
+        writes = len(self.swarm.writes)
+        plan = self._run(self.process().step)
+        if not (self.alone or self.has_trouble) and len(self.swarm.writes) == writes:
+            self.alone = not any(map(_is_being_updated, self.swarm.services()))
+        return plan
 
     def cycle_of_another_bridge(self) -> None:
         """Run a cycle of a second bridge, which also believes that it leads."""
@@ -373,3 +378,7 @@ class Bench:
     def no_trouble(self) -> None:
         """Remove the injected errors."""
         self.swarm.trouble = lambda _what, _done: None
+
+
+def _is_being_updated(raw: Json) -> bool:
+    return (raw.get("UpdateStatus") or {}).get("State") in ("updating", "rollback_started")
