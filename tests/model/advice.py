@@ -65,7 +65,9 @@ class TakesAdvice(Promises):
                 self.tick()  # nothing is issued before the second lookup, which comes after a pause
             self.cycle()
             states.append(self._state_of(condition.name))
-        assert any(state != before for state in states), f"`{command}` changes nothing:\n{text}"
+        if self.deadlines_from <= self.clock():
+            has_effect = any(state != before for state in states)
+            assert has_effect, f"`{command}` changes nothing:\n{text}"
 
     def _run_command(self, command: str, text: str) -> None:
         words = shlex.split(command)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import io
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
@@ -76,6 +77,7 @@ class Bench:
     Attributes:
         alone: Whether no second bridge has acted, and no cycle has used a stale read, since the
             swarm was last at rest.
+        deadlines_from: The time before which no deadline begins to run.
         former: The world that the latest cycle observed.
         plan: The plan of the latest cycle.
         reads_anew: Whether the latest cycle read both servers, and used no late or stale answer.
@@ -91,6 +93,7 @@ class Bench:
     def __init__(self) -> None:
         self.verdicts = Verdicts()
         self.alone = True
+        self.deadlines_from = 0.0
         self.said = io.StringIO()
         logs.configure(self.said)
         self.clock = Clock()
@@ -219,6 +222,18 @@ class Bench:
         """Record the state after any cycle, even one that crashed."""
 
     # --- time and faults -------------------------------------------------------------------------
+
+    def deadlines_are_suspended(self) -> None:
+        """Demand only safety while faults go on: some mix of them can justify any delay."""
+        self.deadlines_from = math.inf
+
+    def deadlines_resume(self) -> None:
+        """Start the suspended deadlines, because the faults have ended."""
+        self.deadlines_from = min(self.deadlines_from, self.clock())
+
+    def is_overdue(self, since: float, limit: float) -> bool:
+        """Return whether something has lasted for more than ``limit`` seconds that count."""
+        return self.clock() - max(since, self.deadlines_from) > limit
 
     def seconds_pass(self, count: int, *, rest: int = 0) -> None:
         """Let seconds pass, with cycles at the times of a running bridge: see ``cadence``.

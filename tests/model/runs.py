@@ -3,8 +3,9 @@
 A seed gives the same steps whatever the bridge's code is, so two implementations can be compared
 on it. Hypothesis cannot offer that: it draws constants from all imported modules.
 
-``BRIDGE_MODEL_SEED=N`` begins the long form at another seed. ``BRIDGE_MODEL_SHRINK=1`` removes the
-steps that a failure does not need before it is printed.
+``BRIDGE_MODEL_SEED=N`` begins the long form at a fresh seed. Such a run checks safety throughout,
+and recovery once the faults have ended. Only fixed seeds have deadlines in the middle of faults.
+``BRIDGE_MODEL_SHRINK=1`` removes the steps that a failure does not need before it is printed.
 ``BRIDGE_MODEL_SHARE=0.5`` plays half of the long form's examples.
 """
 
@@ -26,6 +27,7 @@ Script = list[tuple[str, dict[str, Any]]]
 
 EITHER = (False, True)
 _BATCHES = 20
+_SUSPEND = "deadlines_are_suspended"
 
 in_batches = pytest.mark.parametrize(
     "batch", [pytest.param(batch, marks=pytest.mark.acceptance) for batch in range(_BATCHES)]
@@ -80,9 +82,10 @@ def failure_of(model: type, script: Script) -> AssertionError | None:
 def shrunk(model: type, script: Script, error: AssertionError) -> Script:
     """Return the script without the steps that it does not need to fail at the same assertion."""
     size = len(script)
+    preamble = sum(name in ("begin", _SUSPEND) for name, _ in script)
     while size := size // 2:
-        for end in range(len(script), 1, -size):
-            shorter = script[: max(1, end - size)] + script[end:]
+        for end in range(len(script), preamble, -size):
+            shorter = script[: max(preamble, end - size)] + script[end:]
             failure = failure_of(model, shorter)
             if failure and _failing_line(failure) == _failing_line(error):
                 script = shorter
@@ -102,9 +105,11 @@ def as_python(model: type, script: Script) -> str:
     return "\n".join((f"model = {model.__name__}()", *calls, "model.teardown()"))
 
 
-def run(model: type, seed: int, *, steps: int) -> None:
+def run(model: type, seed: int, *, steps: int, is_fresh: bool = False) -> None:
     """Play the script of a seed; a failure prints it."""
     script = script_of(model, seed, steps)
+    if is_fresh and hasattr(model, _SUSPEND):
+        script.insert(1, (_SUSPEND, {}))
     error = failure_of(model, script)
     if error:
         if os.environ.get("BRIDGE_MODEL_SHRINK"):
@@ -118,4 +123,4 @@ def run_batch(model: type, batch: int, *, examples: int, steps: int) -> None:
     first = int(os.environ.get("BRIDGE_MODEL_SEED", "100"))
     share = float(os.environ.get("BRIDGE_MODEL_SHARE", "1"))
     for seed in range(first + batch, first + round(examples * share), _BATCHES):
-        run(model, seed, steps=steps)
+        run(model, seed, steps=steps, is_fresh="BRIDGE_MODEL_SEED" in os.environ)

@@ -245,7 +245,7 @@ class Stack(Promises):
         }
         self._missing_since = {name: self._missing_since.get(name, now) for name in missing}
         for name, since in self._missing_since.items():
-            assert now - since <= self.longest_gap, f"{name} stays missing"
+            assert not self.is_overdue(since, self.longest_gap), f"{name} stays missing"
         for secret in self.desired.secrets:
             assert len(self.versions_in_aliases(secret.name)) <= 1 or self._is_retried(secret.name)
 

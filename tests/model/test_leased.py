@@ -335,7 +335,8 @@ class LeasedModel(LeasedMachine):
             if self.crashes:
                 self.spoil(version.id)
         if users and not self.needs_people(name):
-            assert self.calm_for(name) <= self.time_to_recover(), (version, users, self.plan)
+            is_overdue = self.is_overdue(self.clock() - self.calm_for(name), self.time_to_recover())
+            assert not is_overdue, f"{users} stay on {version.docker_name}: {self.plan.holds}"
         if self.crashes and (self.needs_people(name) or self.trouble_at.get(name) == self.clock()):
             self.troubled(*users)  # no other secret can be rolled out to them either
 
@@ -374,7 +375,8 @@ class LeasedModel(LeasedMachine):
             own = {version.id for version in valid if version.secret == name}
             if len(own) <= SPARE or len(own - self.in_use()) <= SPARE:
                 self._few_at[name] = now
-            assert now <= max(self._few_at[name], self._outage_at) + GRACE + ONE_ROLL, own
+            since = max(self._few_at[name], self._outage_at)
+            assert not self.is_overdue(since, GRACE + ONE_ROLL), own
 
     def recorded_handles(self) -> set[str | None]:
         """Return the ids of the leases, and the accessors of the tokens, that the swarm names."""
@@ -481,6 +483,7 @@ class LeasedModel(LeasedMachine):
 
     def services_recover(self) -> None:
         """Without help, no task is left on an invalid credential; else that is reported."""
+        self.deadlines_resume()
         self.seconds_pass(int(self.time_to_recover()) + ONE_ROLL)  # ``tick`` runs the checks
         view = self.look()
         for version in view.mirrors:

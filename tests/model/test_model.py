@@ -243,6 +243,7 @@ class Model(Claims, Withdrawals):
 
         A secret with a service that is left behind is not reported as synced.
         """
+        self.deadlines_resume()
         self.seconds_pass(60, rest=8)
         for _ in range(LONGEST_WORK // 20):
             if self.left_without_cause():
