@@ -8,11 +8,12 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import ParamSpec, cast
+from typing import Any, ParamSpec, cast
 
 from bridge.errors import SwarmUnreachable
 from bridge.loop.reconcile import Step
 from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.window import Window
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, is_written
 from bridge.model.cycle.world import World
@@ -29,8 +30,12 @@ from bridge.sources.units import Units
 from tests.model.process import SETTINGS, Process
 from tests.model.runs import tuples
 from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault, Json
+from tests.support.fakes.store import secrets_of
 
 LATE_ANSWERS = tuples(["new", "former", "none"], 6)
+
+SETTLE = (0.0, 0.0, 3.0, 8.0)
+HOLDS_DRIFT = (False, False, True)
 
 Refusal = Callable[[str, bool], None]
 
@@ -154,6 +159,18 @@ class Bench:
     def restart(self) -> None:
         """Kill the bridge; the next cycle runs in a new process."""
         self._processes.pop("first", None)
+
+    def configure_rollout(self, **settings: Any) -> None:
+        """Set keys of ``rollout``; the bridge reloads only if that changes something."""
+        rollout = replace(self.desired.rollout, **settings)
+        if rollout != self.desired.rollout:
+            self.desired = replace(self.desired, rollout=rollout)
+
+    def close_window(self, seconds: int) -> None:
+        """Configure a window that opens at the first full minute after some seconds."""
+        opens = int(self.clock() + seconds) // 60 + 1
+        window = Window(frozenset(range(7)), opens % 1440, (opens + 60) % 1440)
+        self.configure_rollout(windows=(window,))
 
     def cycle(self) -> Plan:
         """Run a cycle."""
@@ -329,6 +346,29 @@ class Bench:
     def edit_service(self, service_id, change) -> None:
         """Update a service as an operator does."""
         self.swarm.edit(service_id, change)
+
+    def move_by_hand(self, service_id: str, secret: str, back: int | None) -> None:
+        """Deploy a file that names a former version of a secret, or with None lacks the secret."""
+        versions = self.look().mirrors_of("default", secret)
+        file_by_id = {}
+        for version in versions:
+            file_by_id |= {stored.id: file for file, stored in version.files.items()}
+            file_by_id |= version.former_aliases
+        references = []
+        for reference in secrets_of(self.swarm.service(service_id)["Spec"]["TaskTemplate"]):
+            file = file_by_id.get(reference["SecretID"])
+            if file is None:
+                references.append(reference)
+            elif back is not None:
+                stored = versions[min(back, len(versions) - 1)].files.get(file)
+                if stored is None or stored.id not in self.swarm.stored_secrets():
+                    return  # the deploy does not find the name
+                references.append(reference | {"SecretID": stored.id, "SecretName": stored.name})
+
+        def change(spec: Json) -> None:
+            spec["TaskTemplate"]["ContainerSpec"]["Secrets"] = references
+
+        self.edit_service(service_id, change)
 
     def deploy_again(
         self, ids: Iterable[str], replicas: int, away: int, *, same: bool

@@ -273,7 +273,7 @@ class Kinds(Exiting, Model):
             *("deployed_again", "a_failed_service_is_removed", "an_image_goes_missing"),
             *("all_deployed_again_after_a_rollback", "edited"),
             # These change the references of a job, so that it runs again.
-            "rolled_back_by_hand",
+            *("rolled_back_by_hand", "an_old_file_is_deployed"),
         )
     )
 
@@ -447,7 +447,7 @@ class LeasedKinds(ExitingInAStack, LeasedDeploys):
     left_out = frozenset(
         (
             # These deploy or edit `a` as a server, or change the references of a job.
-            *("deployed_again", "scaled", "rolled_back_by_hand"),
+            *("deployed_again", "scaled", "rolled_back_by_hand", "an_old_file_is_deployed"),
         )
     )
 
@@ -488,6 +488,7 @@ class LeasedKinds(ExitingInAStack, LeasedDeploys):
         if self.holds_its_job or (self.has_a_job and self.unfinished_tasks_of_a()):
             self.scale_a(0)
         self.services_recover()
+        self.holds_end()
         former = self.look().mirrors_of("default", "db")
         self.db_is_rotated()
         self.seconds_pass(LONGEST_ROTATION, rest=30)

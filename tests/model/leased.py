@@ -19,6 +19,7 @@ from bridge.model.configuration.desired import (
     Mapping,
     Retain,
     Rollout,
+    Waves,
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import Plan
@@ -29,7 +30,7 @@ from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
-from tests.model.bench import LATE_ANSWERS
+from tests.model.bench import HOLDS_DRIFT, LATE_ANSWERS, SETTLE
 from tests.model.promises import Promises
 from tests.model.runs import EITHER, step, tuples
 from tests.support.fakes import LATE, POISON, Crash, Json
@@ -86,6 +87,10 @@ class LeasedMachine(Promises):
         verified=EITHER,
         kind=["dynamic", "dynamic", "static", "pipeline"],
         crashes=EITHER,
+        settle=SETTLE,
+        holds_drift=HOLDS_DRIFT,
+        waves=[(), (), (("a",),), (("b",),)],
+        max_services=[None, None, 1],
     )
     def begin(
         self,
@@ -100,6 +105,10 @@ class LeasedMachine(Promises):
         verified: bool,
         kind: str = "dynamic",
         crashes: bool = False,
+        settle: float = 0.0,
+        holds_drift: bool = False,
+        waves: Waves = (),
+        max_services: int | None = None,
     ) -> None:
         self.kind, self.crashes = kind, crashes
         self.swarm.lags = lags
@@ -141,6 +150,11 @@ class LeasedMachine(Promises):
         if kind == "pipeline":
             self.rotate("db", "", "")
         self.time_passes(12)
+        self.configure_rollout(holds_drift=holds_drift, waves=waves)
+        if settle:
+            self.configure_rollout(settle=settle, settle_max=2 * settle)
+        if max_services:
+            self.desired = replace(self.desired, max_services=max_services)
 
     def credential(self, version: SecretVersion) -> Lease:
         """Return Vault's record of the credential in a Docker secret."""
@@ -404,6 +418,22 @@ class LeasedMachine(Promises):
     def resume_all(self) -> None:
         self.operator.resume("", "")
 
+    @step(seconds=[4, 120, 3600])
+    def the_window_closes(self, seconds: int) -> None:
+        """It may stay closed for longer than a credential lasts."""
+        self.close_window(seconds)
+
+    @step(name=["", *LEASED], all_waves=EITHER, outside_windows=EITHER)
+    def approved(self, name: str, all_waves: bool, outside_windows: bool) -> None:
+        rollout = self.desired.rollout
+        with contextlib.suppress(WishRefused):
+            self.operator.approve(
+                name,
+                "",
+                all_waves=all_waves and bool(rollout.waves),
+                outside_windows=outside_windows and bool(name and rollout.windows),
+            )
+
     # --- the swarm -------------------------------------------------------------------------------
 
     @step(times=[8, 30, 70], standby=EITHER)
@@ -485,6 +515,11 @@ class LeasedMachine(Promises):
         self.troubled(name)
         (self.ids[name],) = self.deploy_again([self.ids[name]], replicas, away, same=same)
         self.troubled(name)
+
+    @step(name=list(SERVICES), which=range(2), back=[1, 1, 2, None])
+    def an_old_file_is_deployed(self, name: str, which: int, back: int | None) -> None:
+        self.troubled(name)
+        self.move_by_hand(self.ids[name], SERVICES[name][which], back)
 
     @step(after=WRITES, unseen=range(4))
     def the_engine_restarts(self, after: int, unseen: int) -> None:

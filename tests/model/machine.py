@@ -19,12 +19,11 @@ from bridge.model.configuration.desired import (
     Waves,
 )
 from bridge.model.configuration.probe import Probe
-from bridge.model.configuration.window import Window
 from bridge.model.stored.marks import FAILURES
 from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
-from tests.model.bench import LATE_ANSWERS
+from tests.model.bench import HOLDS_DRIFT, LATE_ANSWERS, SETTLE
 from tests.model.ledger import Ledger
 from tests.model.promises import Promises, held_by
 from tests.model.runs import EITHER, step, tuples
@@ -78,6 +77,8 @@ class Machine(Promises):
         keep=range(1, 3),
         waves=WAVES,
         verified=EITHER,
+        settle=SETTLE,
+        holds_drift=HOLDS_DRIFT,
     )
     def begin(
         self,
@@ -89,6 +90,8 @@ class Machine(Promises):
         keep: int,
         waves: Waves = (),
         verified: bool = False,
+        settle: float = 0.0,
+        holds_drift: bool = False,
     ) -> None:
         self.swarm.lags = lags
         for name, action, count in zip(NAMES, actions, replicas, strict=True):
@@ -114,6 +117,9 @@ class Machine(Promises):
                 timeout=TIMEOUT,
                 all_go_back=everybody,
                 waves=waves,
+                settle=settle,
+                settle_max=2 * settle,
+                holds_drift=holds_drift,
             ),
             retain=Retain(keep, 0.0),
             verify=(Probe(services="*"),) if verified else (),
@@ -220,17 +226,14 @@ class Machine(Promises):
 
     def begin_hold(self, path: str, hold: str) -> None:
         """Hold the next version of a path."""
-        rollout = self.desired.rollout
         if hold == "pause":
             self.pause(path)
         elif hold == "approval":
             self.desired = replace(self.desired, max_services=1)
         elif hold == "window":
-            opens = int(self.clock() + 4) // 60 + 1
-            window = Window(frozenset(range(7)), opens % 1440, (opens + 60) % 1440)
-            self.desired = replace(self.desired, rollout=replace(rollout, windows=(window,)))
-        elif not rollout.waves:
-            self.desired = replace(self.desired, rollout=replace(rollout, waves=(("b",),)))
+            self.close_window(4)
+        elif not self.desired.rollout.waves:
+            self.configure_rollout(waves=(("b",),))
 
     def _end_hold(self, path: str, hold: str) -> None:
         """Lift a hold; that of a wave lifts by itself."""
@@ -331,6 +334,10 @@ class Machine(Promises):
     def rolled_back_by_hand(self, name: str) -> None:
         with contextlib.suppress(SwarmRefused):
             self.swarm.roll_back(self.ids[name])
+
+    @step(name=list(NAMES), which=[0, -1], back=[1, 1, 2, None])
+    def an_old_file_is_deployed(self, name: str, which: int, back: int | None) -> None:
+        self.move_by_hand(self.ids[name], NAMES[name][which], back)
 
     @step(name=list(NAMES), what=["label", "scale", "env"])
     def edited(self, name: str, what: str) -> None:

@@ -416,6 +416,7 @@ class LeasedModel(LeasedMachine):
         """Stop the faults and let services recover; only then rotate everything once more."""
         self.trouble_ends()
         self.services_recover()
+        self.holds_end()
         if self.pair_is_split():
             assert not self.is_reported_synced("db"), self.plan
             self.a_split_pair_is_joined()
@@ -480,6 +481,12 @@ class LeasedModel(LeasedMachine):
         self.desired = replace(self.desired, secrets=tuple(ageless))
         for _ in ("pauses", "rollbacks"):
             self.operator.resume("", "")
+
+    def holds_end(self) -> None:
+        """Services had to recover in spite of these settings, but an ordinary rotation waits."""
+        self.configure_rollout(windows=(), holds_drift=False)
+        if self.desired.max_services:
+            self.desired = replace(self.desired, max_services=None)
 
     def services_recover(self) -> None:
         """Without help, no task is left on an invalid credential; else that is reported."""

@@ -228,7 +228,8 @@ class Model(Claims, Withdrawals):
         assert all(left.count(secret) <= self.desired.retain.versions for secret in left)
 
     def trouble_ends(self) -> None:
-        """Machines come back, services are cured, pauses end."""
+        """Machines come back, services are cured, pauses and ``on_drift: hold`` end."""
+        self.configure_rollout(holds_drift=False)
         self.all_are_cured()
         self.swarm.unplaced.clear()
         self.swarm.imageless.clear()
