@@ -12,7 +12,7 @@ from typing import Any, ParamSpec, cast
 
 from bridge.errors import SwarmUnreachable
 from bridge.loop.reconcile import Step
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import Plan, is_written
@@ -159,6 +159,10 @@ class Bench:
     def restart(self) -> None:
         """Kill the bridge; the next cycle runs in a new process."""
         self._processes.pop("first", None)
+
+    def entries(self) -> dict[str, DesiredSecret]:
+        """Return the secrets that services take, by name, even if no longer configured."""
+        return {secret.name: secret for secret in self.desired.secrets}
 
     def configure_rollout(self, **settings: Any) -> None:
         """Set keys of ``rollout``; the bridge reloads only if that changes something."""

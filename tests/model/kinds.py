@@ -238,7 +238,7 @@ class ExitingInAStack(Stack, Exiting):
         if version_id not in self.cut_short:
             return False
         secret = self.look().mirror_by_id[version_id].secret
-        (configured,) = (each for each in self.desired.secrets if each.name == secret)
+        configured = self.entries()[secret]
         started = {
             service for service, id_ in self.swarm.started if version_id in self.version_ids([id_])
         }

@@ -25,7 +25,7 @@ from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.leased import custody_meta
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.operate.requests import Operator, WishRefused
+from bridge.operate.requests import NoSuchSecret, Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -45,6 +45,20 @@ TIMEOUT = 20.0
 PROVISIONAL = 20.0
 """The fake's ``provisional_ttl``."""
 
+ONE_ROLL = 10
+"""Seconds from a new generation to the last task that gets it."""
+
+RECOVERY = 2 * TIMEOUT + ONE_ROLL
+"""Seconds without faults within which a service leaves an invalid credential.
+
+A running rollout times out, one backoff passes, and the next generation is rolled out.
+"""
+
+LOOKUPS = ("sys/leases/lookup", "auth/token/lookup-accessor")
+RENEWALS = ("sys/leases/renew", "auth/token/renew-accessor")
+REVOCATIONS = ("sys/leases/revoke", "auth/token/revoke-accessor")
+LEASE_RIGHTS = (*LOOKUPS, *RENEWALS, *REVOCATIONS)
+
 NAMES = list(LEASED)
 WRITES = range(5)
 
@@ -60,6 +74,8 @@ class LeasedMachine(Promises):
         trouble_at: The time of each secret's and service's latest own problem, by name.
         requested: The secrets for which a new generation was requested.
         revoked: The secrets whose credentials people revoked, once for each time.
+        removed: The entries that the configuration lacks, each with the time of its return.
+        denied: The API paths that the policy lacks, each with the time of its return.
         crashes: Whether tasks exit when their credential is invalid.
     """
 
@@ -72,6 +88,8 @@ class LeasedMachine(Promises):
         self.trouble_at: dict[str, float] = {}
         self.requested: set[str] = set()
         self.revoked: list[str] = []
+        self.removed: dict[str, tuple[DesiredSecret, float]] = {}
+        self.denied: dict[str, float] = {}
         self.kind = "dynamic"
         self.crashes = False
 
@@ -181,7 +199,7 @@ class LeasedMachine(Promises):
 
     def cycle(self) -> Plan:
         plan = super().cycle()
-        if self.leases.away or self.leases.database_away:
+        if self.leases.away or self.leases.database_away or self.cannot_keep_leases():
             self._last_fault_at = self.clock()
         if self._last_fault_at != self.clock():
             self.good_cycles.append(self.clock())
@@ -278,6 +296,51 @@ class LeasedMachine(Promises):
         for lease in unreported:
             lease.loss_reported = None  # only the other bridge was told, and it acts no more
 
+    # --- the configuration and the policy --------------------------------------------------------
+
+    @step(name=NAMES, lasts=[10, 60, 250], seconds=[0, 5, 130])
+    def an_entry_is_removed(self, name: str, lasts: int, seconds: int) -> None:
+        """Services keep their files. Later steps go on without the entry, while that ``lasts``."""
+        self.removed[name] = self.entries()[name], self.clock() + lasts
+        self._configure_entries(self.entries())
+        self.seconds_pass(min(seconds, lasts))
+
+    @step(
+        paths=[*tuples(LEASE_RIGHTS, 1), REVOCATIONS, LEASE_RIGHTS],
+        lasts=[10, 30, 130],
+        seconds=[0, 5, 70],
+    )
+    def a_lease_operation_is_denied(self, paths: Sequence[str], lasts: int, seconds: int) -> None:
+        """Later steps go on without the rights, while that ``lasts``."""
+        self.denied |= dict.fromkeys(paths, self.clock() + lasts)
+        self.leases.forbidden.update(paths)
+        self.seconds_pass(min(seconds, lasts))
+
+    def cannot_keep_leases(self) -> bool:
+        return not self.leases.forbidden.isdisjoint(LOOKUPS + RENEWALS)
+
+    def tick(self) -> None:
+        super().tick()
+        self.entries_and_rights_return(self.clock())
+
+    def entries_and_rights_return(self, due_by: float) -> None:
+        for path, returns_at in list(self.denied.items()):
+            if returns_at <= due_by:
+                del self.denied[path]
+                self.leases.forbidden.discard(path)
+        for name, (entry, returns_at) in list(self.removed.items()):
+            if returns_at <= due_by:
+                del self.removed[name]
+                self._configure_entries(self.entries() | {name: entry})
+
+    def entries(self) -> dict[str, DesiredSecret]:
+        entries = super().entries() | {name: entry for name, (entry, _) in self.removed.items()}
+        return {name: entries[name] for name in (*LEASED, *entries) if name in entries}
+
+    def _configure_entries(self, entries: dict[str, DesiredSecret]) -> None:
+        secrets = (entries[name] for name in (*LEASED, "key") if name not in self.removed)
+        self.desired = replace(self.desired, secrets=tuple(secrets))
+
     # --- Vault and its database ------------------------------------------------------------------
 
     @step(times=[1, 3, 8, 30])
@@ -339,9 +402,10 @@ class LeasedMachine(Promises):
         former = self.role_of("mq")
         lifetimes = self.leases.role(DatabaseRole("", "db", former))
         self.leases.set_role(f"{former}x", lifetimes.default_ttl, lifetimes.max_ttl)
-        db, mq, plain = self.desired.secrets
-        moved = replace(mq, source=DatabaseRole("", "db", f"{former}x"))
-        self.desired = replace(self.desired, secrets=(db, moved, plain))
+        moved = replace(self.entries()["mq"], source=DatabaseRole("", "db", f"{former}x"))
+        if "mq" in self.removed:
+            self.removed["mq"] = moved, self.removed["mq"][1]
+        self._configure_entries(self.entries() | {"mq": moved})
         self.requested.add("mq")
         self.troubled("mq")
         self.time_passes(seconds)
@@ -349,7 +413,7 @@ class LeasedMachine(Promises):
 
     def role_of(self, name: str) -> str:
         """Return the name of a secret's dynamic role."""
-        return self.desired.secrets[1].source.role_name if name == "mq" else name
+        return self.entries()["mq"].source.role_name if name == "mq" else name
 
     @step(name=NAMES, default=[20.0, 60.0], longest=[200.0, 1e5])
     def a_role_changes(self, name: str, default: float, longest: float) -> None:
@@ -390,7 +454,7 @@ class LeasedMachine(Promises):
                 name, password, username=user, id=issued.lease, accessor=issued.accessor
             )
             return
-        with contextlib.suppress(WishRefused):  # `--revoke-first` is refused in a pause
+        with contextlib.suppress(WishRefused, NoSuchSecret):  # as `--revoke-first` in a pause
             self.operator.rotate(name, "", at_once=how == "now", first=how == "first")
 
     @step(
@@ -407,12 +471,13 @@ class LeasedMachine(Promises):
     def wish(self, name: str, do: str) -> None:
         self.troubled(name)
         command: Any = getattr(self.operator, do)
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(WishRefused, NoSuchSecret):
             _ = command(name, None, "") if do == "rollback" else command(name, "")
 
     @step(name=["", *LEASED])
     def pause(self, name: str) -> None:
-        self.operator.pause(name, "")
+        with contextlib.suppress(NoSuchSecret):
+            self.operator.pause(name, "")
 
     @step()
     def resume_all(self) -> None:
@@ -426,7 +491,7 @@ class LeasedMachine(Promises):
     @step(name=["", *LEASED], all_waves=EITHER, outside_windows=EITHER)
     def approved(self, name: str, all_waves: bool, outside_windows: bool) -> None:
         rollout = self.desired.rollout
-        with contextlib.suppress(WishRefused):
+        with contextlib.suppress(WishRefused, NoSuchSecret):
             self.operator.approve(
                 name,
                 "",
@@ -482,7 +547,7 @@ class LeasedMachine(Promises):
         """Return whether a lease is valid and not retired, and there is time to renew it."""
         assert version.leased
         token, lease = self.leases.tokens.get(version.leased.accessor), self.credential(version)
-        if token is None or not self.leases.has_role(lease.role):
+        if token is None or self.cannot_keep_leases() or not self.leases.has_role(lease.role):
             return False
         has_time = min(lease.ends, token.ends) > self.clock() + 1
         return self.is_valid(version) and has_time and not version.leased.over

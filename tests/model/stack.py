@@ -77,7 +77,7 @@ class Stack(Promises):
     def deployed(self) -> None:
         """Do as ``docker stack deploy``: resolve all names, then write every service."""
         aliases = self.aliases()
-        names = {name for secret in self.desired.secrets for _, name in secret.aliases}
+        names = {name for secret in self.entries().values() for _, name in secret.aliases}
         if not names <= aliases.keys():
             self.failed_deploys += 1
             return
@@ -113,7 +113,7 @@ class Stack(Promises):
 
     def _references(self, service: str) -> list[Json]:
         references = []
-        for secret in self.desired.secrets:
+        for secret in self.entries().values():
             mappings = (mapping for mapping in secret.services if mapping.service == service)
             for file in (file for mapping in mappings for file in mapping.files):
                 name = dict(secret.aliases)[file.file]

@@ -6,6 +6,7 @@ record. Once the faults stop, each secret has one database user, which all its s
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
@@ -24,15 +25,17 @@ from bridge.model.versions.labels import ACCESSOR, LEASE
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import Goal
 from bridge.sources.database.source import DatabaseRole
+from tests.model.alarms import Alarms
 from tests.model.bench import LONGEST_PAUSE
 from tests.model.leased import (
     GRACE,
     LEASED,
+    ONE_ROLL,
     OVERLAP_MAX,
     PAIR,
     PROVISIONAL,
+    RECOVERY,
     TIMEOUT,
-    LeasedMachine,
 )
 from tests.model.promises import held_by, ids
 from tests.model.retry_budget import HOUR, TRIES, Rotation, Try
@@ -42,15 +45,6 @@ from tests.support.fakes import LATE, POISON
 from tests.support.fakes.cluster import ended
 from tests.support.fakes.leases import VALID_AFTER, Lease
 
-ONE_ROLL = 10
-"""Seconds from a new generation to the last task that gets it."""
-
-RECOVERY = 2 * TIMEOUT + ONE_ROLL
-"""Seconds without faults within which a service leaves an invalid credential.
-
-A running rollout times out, one backoff passes, and the next generation is rolled out.
-"""
-
 LOSS_PAUSES = (0, 0, 0, 30, 60, 120, 180)
 """Seconds between two replacements, by the number of a secret's credentials that were lost."""
 
@@ -58,7 +52,7 @@ SPARE = 2
 """I14: credentials of a secret that are kept valid while nothing uses them."""
 
 
-class LeasedModel(LeasedMachine):
+class LeasedModel(Alarms):
     """The invariants for leased credentials."""
 
     def __init__(self) -> None:
@@ -136,7 +130,8 @@ class LeasedModel(LeasedMachine):
             assert not self.is_reported_synced(version.secret), f"Synced on {version.docker_name}"
 
         request = self.request()
-        answering = [m for m in generations if self.is_issued_by_us(m.secret)]
+        configured = (m for m in generations if m.secret not in self.removed)
+        answering = [m for m in configured if self.is_issued_by_us(m.secret)]
         former = [m for m in answering if self.credential(m).started < int(moment(request.created))]
         against_running = [m for m in answering if m in dead or (m in former and m.id in used)]
         against_unused = [version for version in former if self.is_valid(version)]
@@ -294,6 +289,7 @@ class LeasedModel(LeasedMachine):
     def note_trouble(self) -> None:
         """Record pauses, sick services and bad passwords. The bridge's marks do not count."""
         view = self.look()
+        self.troubled(*self.removed)
         self.troubled(*self.swarm.sick, *(self.refuted if self.desired.verify else ()))
         self.troubled(*(name for name in LEASED if {"", name} & view.pauses.keys()))
         self.troubled(*(v.secret for v in view.mirrors if v.leased and self.is_lost_unnoticed(v)))
@@ -373,7 +369,7 @@ class LeasedModel(LeasedMachine):
         now = self.clock()
         for name in filter(self.is_issued_by_us, LEASED):
             own = {version.id for version in valid if version.secret == name}
-            if len(own) <= SPARE or len(own - self.in_use()) <= SPARE:
+            if self.denied or len(own) <= SPARE or len(own - self.in_use()) <= SPARE:
                 self._few_at[name] = now
             since = max(self._few_at[name], self._outage_at)
             assert not self.is_overdue(since, GRACE + ONE_ROLL), own
@@ -464,6 +460,7 @@ class LeasedModel(LeasedMachine):
 
     def trouble_ends(self) -> None:
         """Machines come back, services are cured, pauses end, and no expiry is in sight."""
+        self.entries_and_rights_return(math.inf)
         self.swarm.sick.clear()
         self.refuted.clear()
         for node in ("n2", "n3"):

@@ -1,0 +1,82 @@
+"""Either a service keeps a working credential, or the alarm came in time and is still on.
+
+The danger is read from the fakes' specs, tasks and leases, whatever is configured.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.errors import Exit
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.report.status.exits import exit_code
+from tests.model.bench import LONGEST_PAUSE
+from tests.model.leased import LOOKUPS, RECOVERY, LeasedMachine
+from tests.model.promises import held_by, ids
+from tests.support.fakes.store import replicas_of
+
+ALARMS = (Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE)
+
+WARNING = 6.0
+"""Seconds before an expiry at which the danger begins. The shortest lease is renewed with 13 left."""
+
+REACTION = 3.0
+"""Seconds in which the bridge confirms a danger, and then issues a credential or raises the alarm."""
+
+
+class Alarms(LeasedMachine):
+    """A machine that checks the alarm in each cycle that reads both servers."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._silent_since: dict[tuple[str, str, bool], float] = {}
+        self._listened_at = 0.0
+
+    def a_plan_is_made(self, world: World, plan: Plan) -> None:
+        super().a_plan_is_made(world, plan)
+        if self.reads_anew:
+            self.verdicts.kept(self.no_credential_ends_unannounced)(plan)
+
+    def no_credential_ends_unannounced(self, plan: Plan) -> None:
+        """Only a replacement that exists may silence the alarm, and only for its rollout."""
+        now = self.clock()
+        if now - self._listened_at > LONGEST_PAUSE:
+            self._silent_since = {}  # no bridge could raise it
+        self._listened_at = now
+        alarmed = {hold.secret for hold in plan.holds if hold.reason in ALARMS and not hold.waits}
+        assert not alarmed or exit_code(plan) != Exit.DONE, f"exit 0 with an alarm for {alarmed}"
+        silent = [
+            (service, version.docker_name, self._has_replacement(version))
+            for service, version in self._held_credentials()
+            if version.secret not in alarmed and self._is_in_danger(version)
+        ]
+        self._silent_since = {key: self._silent_since.get(key, now) for key in silent}
+        for (service, name, has_replacement), since in self._silent_since.items():
+            limit = RECOVERY if has_replacement else REACTION
+            assert now - since <= limit, f"{service} loses {name} without an alarm: {plan.holds}"
+
+    def _held_credentials(self) -> Iterator[tuple[str, SecretVersion]]:
+        """Yield each service with the generations that its tasks have, or would start with."""
+        versions = self.look().mirror_by_id
+        for raw in filter(replicas_of, self.swarm.services()):
+            tasks = (t for t in self.running(raw["ID"]) if t["Status"]["State"] == "running")
+            held = self.version_ids(ids(raw["Spec"]).union(*map(held_by, tasks)))
+            for version_id in sorted(held & versions.keys()):
+                if versions[version_id].leased:
+                    yield raw["Spec"]["Name"], versions[version_id]
+
+    def _is_in_danger(self, version: SecretVersion) -> bool:
+        """Return whether a credential ends or has ended, as far as a bridge can know that."""
+        life = self.credential(version)
+        if version.secret in self.removed or life.loss_reported:
+            return True
+        if life.by == "people":
+            return not self.vault.away and self.leases.forbidden.isdisjoint(LOOKUPS)
+        return life.ends <= self.clock() + WARNING
+
+    def _has_replacement(self, version: SecretVersion) -> bool:
+        own = self.look().mirrors_of("default", version.secret)
+        return any(self.is_valid(other) and not self._is_in_danger(other) for other in own)
