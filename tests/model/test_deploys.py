@@ -13,7 +13,7 @@ from tests.model.promises import held_by, ids
 from tests.model.runs import in_batches, run, run_batch, step
 from tests.model.stack import LONGEST_ROTATION, Stack
 from tests.model.test_files import Files
-from tests.model.test_leased import RECOVERY, LeasedModel
+from tests.model.test_leased import LeasedModel
 from tests.model.test_model import Model
 from tests.support.fakes import LATE, POISON
 from tests.support.fakes.store import replicas_of
@@ -186,7 +186,10 @@ class FileDeploys(KvStack, Files):
 class LeasedDeploys(Stack, LeasedModel):
     """Leased secrets, whose values only the issuing process has."""
 
-    longest_gap = RECOVERY
+    @property
+    def longest_gap(self):
+        """Only a new generation can fill an alias, and repeated losses delay that."""
+        return self.time_to_recover()
 
     def in_use(self, absent=()):
         """I4: an alias is a use."""
