@@ -1,8 +1,15 @@
-"""Scripts of random examples that once failed. A changed step changes the seeds, but not these."""
+"""Scripts of random examples that once failed. A changed step changes the seeds, but not these.
+
+Each asserts the result that it exists for, so that no exception in a model's checks disarms it.
+"""
+
+from collections import Counter
 
 import pytest
 
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By
+from bridge.report.vault_status.verdict import Goal
 from tests.model.kinds import KindDeploys, Kinds
 from tests.model.test_advice import Advised, LeasedAdvised
 from tests.model.test_clean_ups import TidyDeploys, TidyLeasedDeploys
@@ -10,6 +17,7 @@ from tests.model.test_deploys import Deploys, FileDeploys, LeasedDeploys
 from tests.model.test_files import Files
 from tests.model.test_leased import LeasedModel
 from tests.model.test_model import Model
+from tests.model.trace import Trace
 
 WAVES = (("[ac]",), ("b",))
 
@@ -18,6 +26,7 @@ WAVES = (("[ac]",), ("b",))
 def test_a_deletion_that_was_read_once_outlasts_an_outage_of_vault(model_class):
     """I15: Vault goes away before the bridge has confirmed that the path is gone."""
     model = model_class()
+    trace = Trace(model)
     settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1, "waves": WAVES}
     model.begin(("rollback", "rollback", "continue"), (1, 0, 1), **settings)
     model.another_bridge_acts()
@@ -27,6 +36,7 @@ def test_a_deletion_that_was_read_once_outlasts_an_outage_of_vault(model_class):
     model.restarted()
     model.away(times=3)
     model.teardown()
+    assert not any("key_v1" in update.added for update in trace.updates)
 
 
 def test_a_task_on_a_node_that_is_down_does_not_count_during_another_rollout():
@@ -43,12 +53,14 @@ def test_a_task_on_a_node_that_is_down_does_not_count_during_another_rollout():
     model.an_image_goes_missing("a")
     model.a_node_dies("n2")
     model.wait_writes_the_trigger("key")
+    assert not model.wait_succeeds("key", until_unused=False)
     model.teardown()
 
 
 def test_a_dead_credential_of_a_pipeline_does_not_keep_another_one_from_being_replaced():
     """I17: Swarm rolls ``mq`` back while ``db`` is dead, and only its pipeline could help that."""
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(1, 3),
@@ -68,38 +80,46 @@ def test_a_dead_credential_of_a_pipeline_does_not_keep_another_one_from_being_re
     model.seconds_pass(10)
     model.all_are_cured()
     model.seconds_pass(180)
+    assert not any(("b", "mq") in frame.locked_out for frame in trace.frames)
     model.teardown()
 
 
 def test_a_file_that_only_a_service_at_0_takes_does_not_hold_the_alias():
     """A deploy sends ``b`` back to the alias, and only ``a`` takes the user name."""
     model = FileDeploys()
+    trace = Trace(model)
     settings = {"in_flight": 3, "everybody": True, "lags": False, "keep": 1, "verified": True}
     model.begin(actions=("pause",) * 3, replicas=(0, 3, 1), skips=False, **settings)
     model.time_passes(8)
     model.the_other_field_is_patched("db", "good", seconds=12)
     model.deployed()
     model.teardown()
+    assert trace.recovered.aliases["db_user"] == "db_user_v2"
 
 
 def test_a_switch_and_the_wakeup_of_a_paused_update_write_one_label():
     """I3: either write resumes the timer's update, and replaces its previous spec."""
     model = KindDeploys()
+    trace = Trace(model)
     model.begin("timer", action="pause", replicas=(1, 1, 1), in_flight=3, lags=True)
     model.rotated_while_a_runs(seconds=5)
     model.a_is_deployed()
     model.one_cycle()
     model.rotated_while_a_runs(seconds=0)
     model.teardown()
+    label_writes = [(update.at, update.service) for update in trace.updates if not update.added]
+    assert max(Counter(label_writes).values()) == 1
 
 
 def test_a_timer_whose_image_was_missing_for_its_whole_delay_keeps_its_usual_run():
     """Its only run that Swarm remembers follows a rejected task, and the delay after that."""
     model = Kinds()
+    trace = Trace(model)
     model.begin("hourly timer", replicas=(2, 1, 2))
     model.cannot_be_started("a", image=True)
     model.time_passes(8)
     model.teardown()
+    assert trace.rotated.runs("a", "db_v2")
 
 
 def test_a_job_that_crashes_for_ever_on_the_former_value_is_held_and_not_awaited():
@@ -119,6 +139,7 @@ def test_a_job_that_crashes_for_ever_on_the_former_value_is_held_and_not_awaited
 def test_damped_replacements_of_two_dead_credentials_share_an_update():
     """I17: Swarm rolls ``b`` back for either one, so they must not take turns."""
     model = LeasedAdvised()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(2, 1),
@@ -163,11 +184,13 @@ def test_damped_replacements_of_two_dead_credentials_share_an_update():
     model.wish(name="mq", do="resume")
     model.time_passes(times=8, choice=10)
     model.teardown()
+    assert trace.rotated.works("b")
 
 
 def test_a_newer_version_replaces_a_suspect_whose_try_somebody_has_spoiled():
     """After a change of the service no failure counts, so the try would never get its verdict."""
     model = Files()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause", "continue"),
         replicas=(3, 1, 1),
@@ -185,6 +208,7 @@ def test_a_newer_version_replaces_a_suspect_whose_try_somebody_has_spoiled():
     model.a_whole_rotation(path="db", kind="first")
     model.edited(name="b", what="env")
     model.teardown()
+    assert trace.rotated.runs("b", "db_password_v3", "key_v3")
 
 
 LEASED_SETTINGS = {"everybody": False, "lags": False, "verified": True, "crashes": False}
@@ -193,6 +217,7 @@ LEASED_SETTINGS = {"everybody": False, "lags": False, "verified": True, "crashes
 def test_a_reused_result_ends_when_the_lease_of_a_pipeline_is_about_to_expire():
     """Nothing is due for such a lease at that time, but its hold begins."""
     model = LeasedModel()
+    trace = Trace(model)
     times = {"default": 20.0, "longest": 100000.0, "every": 90.0}
     model.begin(
         ("pause", "rollback"), (3, 2), in_flight=2, kind="pipeline", **times, **LEASED_SETTINGS
@@ -200,12 +225,14 @@ def test_a_reused_result_ends_when_the_lease_of_a_pipeline_is_about_to_expire():
     model.time_passes(times=3)
     model.a_role_changes(name="db", default=60.0, longest=100000.0)
     model.time_passes(times=5)
+    assert Reason.LEASE_ENDING in trace.latest.holds("db")
     model.teardown()
 
 
 def test_a_pair_takes_the_other_role_when_a_deploy_names_a_retiring_password():
     """The role of that password is next in turn, and cannot be rotated while the service has it."""
     model = LeasedModel()
+    trace = Trace(model)
     times = {"default": 20.0, "longest": 120.0, "every": None}
     model.begin(
         ("rollback", "pause"), (2, 3), in_flight=1, kind="static", **times, **LEASED_SETTINGS
@@ -215,11 +242,13 @@ def test_a_pair_takes_the_other_role_when_a_deploy_names_a_retiring_password():
     model.deployed_again(name="a", replicas=3, away=0, same=False)
     model.deployed_again(name="b", replicas=2, away=1, same=True)
     model.teardown()
+    assert trace.recovered.runs("b", "db_v3")
 
 
 def test_a_good_password_stays_valid_for_a_service_that_has_yet_to_try_the_next():
     """I4: a service at 0 gets the new one first, and the other one has no version at that time."""
     model = LeasedModel()
+    trace = Trace(model)
     times = {"default": 20.0, "longest": 200.0, "every": None}
     settings = {**LEASED_SETTINGS, "everybody": True, "crashes": True}
     model.begin(("pause", "pause"), (3, 3), in_flight=2, kind="static", **times, **settings)
@@ -229,11 +258,14 @@ def test_a_good_password_stays_valid_for_a_service_that_has_yet_to_try_the_next(
     model.trouble_with_a_new_one(name="db", cycles=2, after=4, done=True, killed=False)
     model.deployed_again(name="a", replicas=0, away=1, same=False)
     model.teardown()
+    proven = next(frame for frame in trace.frames if frame.runs("b", "db_v2"))
+    assert not proven.versions["db_v1"].leased.over
 
 
 def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
     """I17: Swarm has rolled the service back to two dead credentials, and only one is paused."""
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "rollback"),
         replicas=(1, 3),
@@ -252,12 +284,14 @@ def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
     model.pause(name="mq")
     model.somebody_revokes(name="mq", back=0, custody=False)
     model.ill_during_a_rotation(name="b", seconds=90)
+    assert trace.latest.locked_out == {("b", "mq")}
     model.teardown()
 
 
 def test_a_version_stays_blamed_after_its_alias_is_relabelled():
     """The next version has the same bad value, so the alias keeps its id."""
     model = Deploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "continue", "rollback"),
         replicas=(1, 0, 3),
@@ -275,12 +309,14 @@ def test_a_version_stays_blamed_after_its_alias_is_relabelled():
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
     model.away(times=3)
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
+    assert (trace.latest.aliases["db"], trace.latest.marks("db_v2")) == ("db_v3", {By.FAILURE})
     model.teardown()
 
 
 def test_the_replacement_of_a_revoked_suspect_is_no_retry():
     """It is the fourth generation of its rotation, and the third never had its try alone."""
     model = LeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause"),
         replicas=(1, 3),
@@ -305,6 +341,7 @@ def test_the_replacement_of_a_revoked_suspect_is_no_retry():
     model.a_long_time_passes(times=90)
     model.all_credentials_are_lost(first="db", gap=0)
     model.a_long_time_passes(times=90)
+    assert any("mq_v7" in frame.valid for frame in trace.frames)
     model.teardown()
 
 
@@ -330,6 +367,7 @@ def test_a_deleted_version_that_an_operator_chose_can_be_approved():
 def test_two_corrections_cure_a_service_that_failed_on_both_predecessors():
     """No try alone can succeed, and no version is good."""
     model = TidyDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause", "rollback"),
         replicas=(3, 3, 2),
@@ -349,11 +387,13 @@ def test_two_corrections_cure_a_service_that_failed_on_both_predecessors():
     model.deployed_in_a_loop(every=7)
     model.time_passes(times=8)
     model.teardown()
+    assert trace.rotated.runs("b", "db_v3", "key_v3")
 
 
 def test_a_spec_that_names_only_removed_secrets_protects_no_copy():
     """I10: the state config must keep the lease, or the next clean-up loses it."""
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause"),
         replicas=(1, 2),
@@ -370,12 +410,14 @@ def test_a_spec_that_names_only_removed_secrets_protects_no_copy():
     model.deployed_and_cleaned_up(stopped=False)
     model.rolled_back_by_hand(name="b")
     model.cleaned_up_during_a_rotation(name="db", kind="poison", cycles=7, stopped=True)
+    assert all("mq_v1" in frame.versions for frame in trace.frames)
     model.teardown()
 
 
 def test_a_rollback_to_a_removed_secret_is_no_instruction():
     """I17: the engine refuses every update that keeps the name."""
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "rollback"),
         replicas=(1, 2),
@@ -396,6 +438,7 @@ def test_a_rollback_to_a_removed_secret_is_no_instruction():
     model.secrets_are_cleaned_up(stopped=False)
     model.rolled_back_by_hand(name="b")
     model.teardown()
+    assert trace.recovered.works("b")
 
 
 def test_a_deploy_that_swarm_has_paused_is_not_synced():
@@ -436,6 +479,7 @@ def test_no_rotation_is_advised_while_a_newer_credential_is_rolled_out():
     model.a_whole_rotation(name="db", kind="late", how="first")
     model.somebody_asks_for_a_rotation()
     model.time_passes(times=6, choice=9)
+    assert not [command for command in model.advice_taken if command.startswith("rotate")]
     model.teardown()
 
 
@@ -462,11 +506,13 @@ def test_a_late_crash_is_seen_after_the_former_version_is_pruned():
     model.gone(path="key", again=True)
     model.withdrawn_while_held(path="key", hold="approval", destroy=False, undelete=True)
     model.a_late_crash(path="db", after=3, seconds=14)
+    assert not model.wait_succeeds("db", until_unused=False)
     model.teardown()
 
 
 def test_a_damped_rollback_from_a_dead_credential_is_planned():
     model = LeasedAdvised()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
         replicas=(3, 3),
@@ -492,12 +538,14 @@ def test_a_damped_rollback_from_a_dead_credential_is_planned():
     model.somebody_revokes(name="db", back=0, custody=True)
     model.time_passes(times=3, choice=8)
     model.ill_during_a_rotation(name="a", seconds=25)
+    assert trace.latest.works("a")
     model.teardown()
 
 
 def test_a_suspect_is_tried_alone_although_a_deploy_sent_it_back_to_the_alias():
     """The try waited for the switch, and the switch for the try."""
     model = KindDeploys()
+    trace = Trace(model)
     model.begin(
         form="worker",
         scales=True,
@@ -526,6 +574,7 @@ def test_a_suspect_is_tried_alone_although_a_deploy_sent_it_back_to_the_alias():
     model.a_is_deployed()
     model.an_answer_is_lost(after=1, done=False)
     model.teardown()
+    assert trace.recovered.runs("b", "db_v2")
 
 
 def test_a_lost_task_with_an_alias_that_a_clean_up_removed_keeps_its_value_in_use():
@@ -551,11 +600,13 @@ def test_a_lost_task_with_an_alias_that_a_clean_up_removed_keeps_its_value_in_us
     model.deployed_and_cleaned_up(stopped=True)
     model.destroyed(path="key", back=0)
     model.a_bad_value_comes_while_the_stack_is_removed(path="key", replicas=2)
+    assert not model.wait_succeeds("key")
     model.teardown()
 
 
 def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
     model = LeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
         replicas=(1, 2),
@@ -570,11 +621,13 @@ def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
         crashes=False,
     )
     model.a_whole_rotation(name="db", kind="late", how="")
+    assert not any(update.unconverged for update in trace.updates)
     model.teardown()
 
 
 def test_a_rollback_waits_for_a_running_update_after_a_kill():
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause"),
         replicas=(1, 3),
@@ -593,11 +646,13 @@ def test_a_rollback_waits_for_a_running_update_after_a_kill():
     model.an_answer_is_lost(after=3, done=True)
     model.time_passes(times=3)
     model.teardown()
+    assert not any(update.unconverged for update in trace.updates)
 
 
 def test_a_record_that_only_a_copy_has_is_not_inherited():
     """The guard would refuse the next record, and so every later rollout."""
     model = TidyDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "continue", "rollback"),
         replicas=(3, 1, 2),
@@ -618,10 +673,13 @@ def test_a_record_that_only_a_copy_has_is_not_inherited():
     model.time_passes(times=3)
     model.rotate(path="key", kind="good")
     model.teardown()
+    versions = next(frame.versions for frame in trace.frames if "key_v3" in frame.specs["c"])
+    assert versions["key_v3"].records[model.ids["c"]].before_ids == {versions["key_v2"].id}
 
 
 def test_a_repaired_reference_is_no_rollback_target_of_its_own():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
         replicas=(2, 2),
@@ -676,10 +734,12 @@ def test_a_repaired_reference_is_no_rollback_target_of_its_own():
     model.events_are_lost(seconds=4)
     model.time_passes(times=2)
     model.teardown()
+    assert not any(update.is_no_op for update in trace.updates)
 
 
 def test_a_suspect_is_tried_beside_another_that_the_service_cannot_leave():
     model = TidyDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause", "continue"),
         replicas=(1, 3, 2),
@@ -711,10 +771,12 @@ def test_a_suspect_is_tried_beside_another_that_the_service_cannot_leave():
     model.rolled_back_to(name="key", back=1)
     model.time_passes(times=3)
     model.teardown()
+    assert trace.rotated.runs("b", "db_v3", "key_v4")
 
 
 def test_an_alias_that_passes_to_a_later_version_explains_an_earlier_failure():
     model = TidyDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "rollback", "continue"),
         replicas=(1, 2, 1),
@@ -740,11 +802,13 @@ def test_an_alias_that_passes_to_a_later_version_explains_an_earlier_failure():
     model.away(times=3)
     model.answers_of_vault_come_late(late=("none", "none", "former", "none", "former", "none"))
     model.a_failed_service_is_removed(path="key", away=1)
+    assert By.FAILURE in trace.latest.marks("key_v3")
     model.teardown()
 
 
 def test_a_slot_that_rests_through_an_update_needs_no_run():
     model = KindDeploys()
+    trace = Trace(model)
     model.begin(
         form="hourly timer",
         scales=True,
@@ -775,10 +839,12 @@ def test_a_slot_that_rests_through_an_update_needs_no_run():
     model.a_node_comes_back(node="n3")
     model.rotate(path="db", kind="good")
     model.teardown()
+    assert trace.recovered.versions["db_v5"].good
 
 
 def test_a_pair_takes_the_good_role_for_a_service_on_an_ended_password():
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "rollback"),
         replicas=(1, 2),
@@ -808,11 +874,13 @@ def test_a_pair_takes_the_good_role_for_a_service_on_an_ended_password():
     model.the_engine_restarts(after=2, unseen=3)
     model.a_node_dies(node="n2")
     model.a_whole_rotation(name="mq", kind="", how="now")
+    assert any("db_v4" in added for added in trace.given_to("b"))
     model.teardown()
 
 
 def test_failed_credentials_of_a_former_role_are_not_kept():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause"),
         replicas=(3, 3),
@@ -865,11 +933,13 @@ def test_failed_credentials_of_a_former_role_are_not_kept():
     model.a_node_comes_back(node="n3")
     model.deployed_again(name="a", replicas=1, away=1, same=False)
     model.ill_during_a_rotation(name="b", seconds=90)
+    assert not trace.latest.valid & {"mq_v5", "mq_v6", "mq_v7"}
     model.teardown()
 
 
 def test_a_dead_credential_excuses_a_bad_value_only_until_its_successor_is_tried():
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(3, 1),
@@ -914,10 +984,12 @@ def test_a_dead_credential_excuses_a_bad_value_only_until_its_successor_is_tried
     model.time_passes(times=3)
     model.somebody_revokes(name="db", back=0, custody=True)
     model.teardown()
+    assert trace.rotated.runs("b", "db_v3", "mq_v6")
 
 
 def test_a_rollback_target_is_kept_behind_a_deleted_version():
     model = Model()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause", "pause"),
         replicas=(3, 3, 0),
@@ -932,10 +1004,12 @@ def test_a_rollback_target_is_kept_behind_a_deleted_version():
     model.all_deployed_again_after_a_rollback(path="key", replicas=1, same=False)
     model.withdrawn_while_held(path="key", hold="window", destroy=False, undelete=False)
     model.teardown()
+    assert trace.rotated.versions.keys() & {"key_v1", "key_v2"}
 
 
 def test_a_removed_alias_returns_with_a_version_that_one_service_has_left():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(3, 2),
@@ -952,11 +1026,13 @@ def test_a_removed_alias_returns_with_a_version_that_one_service_has_left():
     model.rolled_back_by_hand(name="a")
     model.cleaned_up_during_a_rotation(name="db", kind="", cycles=1, stopped=True)
     model.ill_during_a_rotation(name="a", seconds=90)
+    assert trace.latest.aliases.get("key") == "key_v1"
     model.teardown()
 
 
 def test_a_removed_rollback_target_frees_its_static_role():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(2, 2),
@@ -976,6 +1052,7 @@ def test_a_removed_rollback_target_frees_its_static_role():
     model.a_whole_rotation(name="mq", kind="late", how="first")
     model.rolled_back_by_hand(name="a")
     model.teardown()
+    assert trace.recovered.works("a")
 
 
 def test_a_value_that_failed_beside_a_bad_one_is_tried_once_that_is_corrected():
@@ -992,6 +1069,7 @@ def test_a_value_that_failed_beside_a_bad_one_is_tried_once_that_is_corrected():
 
 def test_a_plain_rollback_skips_a_destroyed_version_that_was_once_chosen():
     model = Advised()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause", "pause"),
         replicas=(0, 2, 3),
@@ -1010,12 +1088,15 @@ def test_a_plain_rollback_skips_a_destroyed_version_that_was_once_chosen():
     model.no_longer_passes(name="b")
     model.a_whole_rotation(path="db", kind="first")
     model.time_passes(times=7, choice=8)
+    rolled_back_from = model.clock()
     model.all_deployed_again_after_a_rollback(path="db", replicas=2, same=True)
+    assert not any(By.OPERATOR in frame.marks("db_v3") for frame in trace.since(rolled_back_from))
     model.teardown()
 
 
 def test_a_lockout_takes_the_idle_role_of_a_pair():
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "rollback"),
         replicas=(2, 2),
@@ -1032,11 +1113,13 @@ def test_a_lockout_takes_the_idle_role_of_a_pair():
     model.somebody_asks_for_a_rotation()
     model.all_credentials_are_lost(first="mq", gap=8)
     model.ill_during_a_rotation(name="b", seconds=90)
+    assert trace.latest.works("b")
     model.teardown()
 
 
 def test_a_service_that_is_up_between_two_crashes_condemns_no_other_secret():
     model = Files()
+    trace = Trace(model)
     model.begin(
         actions=("pause", "pause", "continue"),
         replicas=(1, 3, 2),
@@ -1053,10 +1136,12 @@ def test_a_service_that_is_up_between_two_crashes_condemns_no_other_secret():
     model.rotate(path="key", kind="late")
     model.a_failed_service_is_removed(path="db", away=1)
     model.teardown()
+    assert not any(By.FAILURE in frame.marks("db_user_v3") for frame in trace.frames)
 
 
 def test_a_server_that_exited_with_0_cannot_be_rolled_back_to_a_removed_alias():
     model = KindDeploys()
+    trace = Trace(model)
     model.begin(
         form="timer",
         scales=True,
@@ -1071,11 +1156,13 @@ def test_a_server_that_exited_with_0_cannot_be_rolled_back_to_a_removed_alias():
     model.rotated_while_a_runs(seconds=0)
     model.deployed()
     model.a_server_exits_with_0(seconds=15)
+    assert not any("b" in frame.dangling_rollbacks for frame in trace.frames)
     model.teardown()
 
 
 def test_a_service_may_return_to_a_version_that_it_has_run_through_the_alias():
     model = Deploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback", "rollback"),
         replicas=(0, 0, 1),
@@ -1089,11 +1176,13 @@ def test_a_service_may_return_to_a_version_that_it_has_run_through_the_alias():
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
     model.all_deployed_again_after_a_rollback(path="key", replicas=3, same=True)
     model.a_late_crash(path="key", after=0, seconds=4)
+    assert {"key_v1"} in trace.given_to("b")
     model.teardown()
 
 
 def test_the_cures_of_two_bad_first_values_are_tried_together():
     model = Deploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback", "rollback"),
         replicas=(0, 0, 1),
@@ -1109,10 +1198,12 @@ def test_the_cures_of_two_bad_first_values_are_tried_together():
     model.all_deployed_again_after_a_rollback(path="key", replicas=3, same=True)
     model.a_late_crash(path="key", after=0, seconds=4)
     model.teardown()
+    assert trace.rotated.runs("b", "db_v3", "key_v5")
 
 
 def test_quick_updates_do_not_hide_a_crash_loop_from_wait():
     model = Kinds()
+    trace = Trace(model)
     model.begin(
         form="hourly timer",
         scales=True,
@@ -1125,14 +1216,18 @@ def test_quick_updates_do_not_hide_a_crash_loop_from_wait():
         waves=(),
     )
     model.a_late_crash(path="db", after=3, seconds=14)
+    crashing_at = model.clock()
+    goal = model.goal(model.ledger.writes_to("db")[-1], until_unused=False)
     model.gone(path="key", again=True)
     model.time_passes(times=4)
     model.a_server_exits_with_0(seconds=3)
+    assert not any(frame.status().is_done(goal) for frame in trace.since(crashing_at))
     model.teardown()
 
 
 def test_a_pause_does_not_keep_a_service_on_a_removed_docker_secret():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
         replicas=(3, 2),
@@ -1150,11 +1245,13 @@ def test_a_pause_does_not_keep_a_service_on_a_removed_docker_secret():
     model.deployed_and_cleaned_up(stopped=False)
     model.rolled_back_by_hand(name="b")
     model.ill_during_a_rotation(name="b", seconds=90)
+    assert "b" not in trace.latest.dangling
     model.teardown()
 
 
 def test_two_removed_docker_secrets_of_a_service_are_replaced_in_one_update():
     model = TidyLeasedDeploys()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
         replicas=(3, 2),
@@ -1180,11 +1277,13 @@ def test_two_removed_docker_secrets_of_a_service_are_replaced_in_one_update():
     model.time_passes_unseen(times=1)
     model.trouble_with_a_new_one(name="mq", cycles=1, after=0, done=False, killed=True)
     model.ill_during_a_rotation(name="b", seconds=90)
+    assert trace.latest.works("b")
     model.teardown()
 
 
 def test_wait_is_not_done_on_the_expired_credential_of_a_former_role_in_a_pause():
     model = LeasedModel()
+    trace = Trace(model)
     model.begin(
         actions=("rollback", "rollback"),
         replicas=(1, 1),
@@ -1203,4 +1302,67 @@ def test_wait_is_not_done_on_the_expired_credential_of_a_former_role_in_a_pause(
     model.a_role_is_moved_and_deleted(seconds=20)
     model.vault_is_away(times=30)
     model.the_engine_restarts(after=1, unseen=1)
+    goal = Goal("kv/go", model.request(), model.request(), until_unused=False)
+    expired = (frame for frame in trace.frames if ("b", "mq") in frame.locked_out)
+    assert {frame.status().is_done(goal) for frame in expired} == {False}
     model.teardown()
+
+
+def test_an_alias_that_was_removed_between_repeated_losses_returns():
+    model = TidyLeasedDeploys()
+    trace = Trace(model)
+    model.begin(
+        actions=("rollback", "rollback"),
+        replicas=(3, 2),
+        in_flight=1,
+        everybody=False,
+        lags=False,
+        default=60.0,
+        longest=200.0,
+        every=90.0,
+        verified=True,
+        kind="dynamic",
+        crashes=False,
+    )
+    model.a_stale_look(fence=True)
+    model.the_swarm_is_away(times=30, standby=False)
+    model.time_passes(times=4)
+    model.another_bridge_acts(fence=False)
+    model.another_bridge_acts(fence=True)
+    model.a_node_dies(node="n3")
+    model.a_node_dies(node="n2")
+    model.the_swarm_is_away(times=30, standby=False)
+    model.another_bridge_acts(fence=False)
+    model.answers_of_vault_come_late(late=("none", "none", "former", "former", "new", "former"))
+    model.events_are_lost(seconds=4)
+    model.another_bridge_acts(fence=False)
+    model.time_passes(times=4)
+    model.a_node_dies(node="n3")
+    model.the_database_is_away(times=8)
+    model.a_stale_look(fence=False)
+    model.somebody_keeps_revoking(name="db", times=4, gap=15)
+    model.events_are_lost(seconds=1)
+    model.somebody_keeps_revoking(name="mq", times=6, gap=8)
+    model.answers_of_vault_come_late(late=("new", "former", "former", "former", "former", "former"))
+    model.the_database_is_away(times=1)
+    model.killed(after=3, done=True)
+    model.a_node_dies(node="n3")
+    model.time_passes(times=3)
+    model.answers_of_vault_come_late(late=("none", "new", "none", "new", "former", "none"))
+    model.another_bridge_acts(fence=True)
+    model.time_passes_unseen(times=2)
+    model.time_passes(times=6)
+    model.somebody_keeps_revoking(name="db", times=3, gap=15)
+    model.configs_are_cleaned_up(seconds=1, pauses_one=True)
+    model.configs_are_cleaned_up(seconds=1, pauses_one=False)
+    model.killed(after=0, done=False)
+    model.answers_of_vault_come_late(late=("new", "none", "new", "former", "none", "new"))
+    model.killed(after=1, done=False)
+    model.time_passes(times=8)
+    model.secrets_are_cleaned_up(stopped=False)
+    model.time_passes(times=2)
+    model.time_passes(times=6)
+    model.secrets_are_cleaned_up(stopped=False)
+    model.events_are_lost(seconds=1)
+    model.teardown()
+    assert trace.recovered.aliases.get("db") in trace.recovered.valid
