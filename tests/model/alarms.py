@@ -21,10 +21,10 @@ from tests.support.fakes.store import replicas_of
 ALARMS = (Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE)
 
 WARNING = 6.0
-"""Seconds before an expiry at which the danger begins. The shortest lease is renewed with 13 left."""
+"""Seconds before an expiry at which the danger begins. Renewal is due with 13 or more left."""
 
 REACTION = 3.0
-"""Seconds in which the bridge confirms a danger, and then issues a credential or raises the alarm."""
+"""Seconds in which the bridge confirms a danger, and issues a credential or raises the alarm."""
 
 
 class Alarms(LeasedMachine):

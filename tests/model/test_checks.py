@@ -1,0 +1,83 @@
+"""The models themselves: their checks are on when they should be, and their holds do hold."""
+
+from unittest.mock import patch
+
+import pytest
+
+from bridge.model.reasons import Reason
+from tests.model.leased import LEASE_RIGHTS, RECOVERY
+from tests.model.test_leased import at_rest
+from tests.model.test_model import Model
+
+ACTIONS = ["rollback", "pause"]
+
+
+def reasons(model):
+    return {hold.reason for hold in model.plan.holds}
+
+
+def test_the_checks_of_a_single_bridge_resume_at_rest():
+    model = Model()
+    model.begin(("pause",) * 3, (2, 2, 2), in_flight=1, everybody=False, lags=True, keep=1)
+    model.another_bridge_acts()
+    model.time_passes(2)
+    assert not model.alone
+    model.cycles_come_to_rest()
+    assert model.alone
+
+
+def test_a_fresh_seed_demands_recovery_only_after_the_faults():
+    model = at_rest(ACTIONS)
+    model.deadlines_are_suspended()
+    model.leases.custody_forbidden = True  # a fault that the model neither knows nor ends
+    model.somebody_revokes("mq", 0, custody=False)
+    model.seconds_pass(int(RECOVERY) + 5)
+    with pytest.raises(AssertionError, match="stay on mq_v1"):
+        model.teardown()
+
+
+DANGERS = {
+    "entry removed": lambda model: model.an_entry_is_removed("db", lasts=250, seconds=130),
+    "rights denied": lambda model: model.a_lease_operation_is_denied(LEASE_RIGHTS, 130, 70),
+}
+
+
+@pytest.mark.parametrize("danger", DANGERS)
+def test_the_alarm_stays_on_after_the_expiry_and_services_recover(danger):
+    model = at_rest(ACTIONS, longest=120.0)
+    DANGERS[danger](model)
+    assert not model.leases.users_of("db")
+    assert Reason.LEASE_ENDING in reasons(model)
+    model.teardown()
+
+
+@pytest.mark.parametrize("danger", DANGERS)
+def test_a_missing_alarm_is_noticed(danger):
+    model = at_rest(ACTIONS, longest=120.0)
+    silenced = patch("bridge.decide.credentials.expiry._alarms", return_value=())
+    with silenced, pytest.raises(AssertionError, match="without an alarm"):
+        DANGERS[danger](model)
+
+
+@pytest.mark.parametrize(
+    ("settings", "reason"),
+    [
+        ({"settle": 8.0}, Reason.SETTLING),
+        ({"waves": (("a",),)}, Reason.WAITING_FOR_WAVE),
+        ({"max_services": 1}, Reason.NEEDS_APPROVAL),
+    ],
+)
+def test_a_setting_of_the_leased_model_holds_a_rotation(settings, reason):
+    model = at_rest(ACTIONS, **settings)
+    model.somebody_asks_for_a_rotation()
+    model.time_passes(4)
+    assert reason in reasons(model)
+
+
+def test_an_old_file_is_held_as_drift():
+    model = at_rest(ACTIONS, holds_drift=True)
+    model.the_plain_one_is_rotated()
+    model.time_passes(12)
+    model.an_old_file_is_deployed("a", which=1, back=1)
+    model.time_passes(10)
+    assert Reason.DRIFTED in reasons(model)
