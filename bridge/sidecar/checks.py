@@ -12,10 +12,10 @@ from urllib.parse import urlsplit
 from bridge.config.include import read_whole
 from bridge.config.yaml_file import read_any
 from bridge.errors import Exit
-from bridge.model.configuration.settings import is_loopback
 from bridge.model.reporting.findings import Finding, Level
 from bridge.runtime.text_files import decode
 from bridge.setup.first_config import HTTP
+from bridge.setup.loopback import LOOPBACK_ADVICE, is_own_container
 from bridge.sidecar.confinement import Confinement
 from bridge.sidecar.deployment import CONFIG, Deployment
 from bridge.sidecar.engine import container_of
@@ -23,17 +23,6 @@ from bridge.sidecar.stand_in import stand_in_name
 
 _USER = 65532
 _SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
-
-LOOPBACK_ADVICE = (
-    "in a container this is the container itself. Use an address of the machine; `vault server"
-    " -dev` listens there only with `-dev-listen-address=ADDRESS:8200`. If Vault is a service of"
-    " the swarm, use its name, and `init --network`"
-)
-
-
-def is_own_container(host: str) -> bool:
-    """Return whether a task that connects to a host reaches only itself."""
-    return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound
 
 
 def excusing_database(finding: Finding) -> Finding:

@@ -58,7 +58,7 @@ def _external_networks(stack_file: Path) -> tuple[str, ...]:
 
 def warn_of_loopback(answers: Answers) -> None:
     """Warn of an address that works for `init`, and that `deploy` will refuse."""
-    from bridge.sidecar.checks import LOOPBACK_ADVICE, is_own_container
+    from bridge.setup.loopback import LOOPBACK_ADVICE, is_own_container
 
     if answers.stack and is_own_container(urlsplit(answers.address).hostname or ""):
         say(f"Warning: the bridge will not reach {answers.address}: {LOOPBACK_ADVICE}.", err=True)

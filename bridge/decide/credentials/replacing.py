@@ -36,6 +36,7 @@ from bridge.decide.credentials.usable import (
 from bridge.decide.versions.approvals import successor_passes_windows
 from bridge.decide.versions.failing import is_stuck
 from bridge.decide.versions.prune import needed_by
+from bridge.decide.versions.sealing import sealing_versions
 from bridge.decide.versions.target import Target, is_to_be_replaced
 from bridge.model.advice.step import (
     Command,
@@ -95,9 +96,17 @@ def with_mint(
     if answer is None:
         return target
     if isinstance(answer, Hold):
-        return replace(target, hold=answer)
+        return replace(target, hold=_mentioning_seal(answer, target, context.swarm))
     reason, why = answer
     return _with_new_generation(target, generations, reason, why, context)
+
+
+def _mentioning_seal(hold: Hold, target: Target, swarm: SwarmView) -> Hold:
+    """Add that Vault's service gets no new generation: the secret's hold hides the service's."""
+    if not any(sealing_versions(target.mirrors, swarm)):
+        return hold
+    seal = "Vault became sealed or unreachable, so its own service waits for an operator"
+    return replace(hold, message=f"{hold.message}; {seal}")
 
 
 def _is_on_trial(target: Target, generations: Sequence[Generation], context: Context) -> bool:

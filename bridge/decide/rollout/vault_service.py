@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
-from bridge.decide.versions.sealing import failed_at, sealing_version
+from bridge.decide.versions.sealing import sealing_version
 from bridge.model.advice.step import Command, Step
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
@@ -83,11 +83,10 @@ def _vault_is_away(binding: Binding, context: Context) -> bool:
 def _is_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
     if version.is_gone:
         return False  # there is no Docker secret to label
-    if failure := failed_at(version, service):
+    if failure := version.stopped_at(service.id):
         since = context.memory.since(version.id, moment(failure), context.now)
         return context.now < since + AFTERMATH
-    record = version.open_record(service.id)
-    return record is not None and not record.back and version.id in service.secret_ids
+    return version.is_rolling_forward_to(service.id) and version.id in service.secret_ids
 
 
 def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
@@ -114,4 +113,4 @@ def _was_requested(binding: Binding, sealing: SecretVersion) -> bool:
     request = binding.wanted.asked if binding.swap and binding.wanted else None
     if request is None or request.do != Do.ROTATE:
         return False
-    return moment(request.at) > moment(failed_at(sealing, binding.service) or "")
+    return moment(request.at) > moment(sealing.stopped_at(binding.service.id) or "")

@@ -4,25 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def failed_at(version: SecretVersion, service: Service) -> str | None:
-    """Return when a service's rollout failed or was blocked; None again after ``retry``."""
-    quarantine = version.aside_for(service.id)
-    if quarantine and quarantine.by in FAILURES:
-        return quarantine.at
-    block = version.block_for(service.id)
-    return block.at if block else None
-
-
 def sealing_version(versions: Sequence[SecretVersion], service: Service) -> SecretVersion | None:
     """Return the one of a secret's versions, newest first, whose failed rollout sealed Vault."""
     for version in versions:
-        if service.id in version.sealed and failed_at(version, service):
+        if service.id in version.sealed and version.stopped_at(service.id):
             return version
         if version.id in service.secret_ids:
             break  # the service has moved past all earlier ones

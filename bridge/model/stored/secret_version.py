@@ -400,6 +400,19 @@ class SecretVersion:
         block = self.block_for(service_id)
         return block is not None and block.short_run
 
+    def stopped_at(self, service_id: str) -> str | None:
+        """Return when a service's rollout failed or was blocked; None again after ``retry``."""
+        quarantine = self.aside_for(service_id)
+        if quarantine and quarantine.by in FAILURES:
+            return quarantine.at
+        block = self.block_for(service_id)
+        return block.at if block else None
+
+    def is_rolling_forward_to(self, service_id: str) -> bool:
+        """Return whether a service's rollout is open, and is no rollback."""
+        record = self.open_record(service_id)
+        return record is not None and not record.back
+
     def open_record(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if that rollout has not finished."""
         record = self.records.get(service_id)

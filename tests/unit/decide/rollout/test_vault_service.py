@@ -20,6 +20,9 @@ from tests.support.builders import (
     actions_of,
     desired_of,
     document,
+    generation_secret,
+    leased,
+    leased_world,
     plan_of,
     reference,
     secret_of,
@@ -105,6 +108,16 @@ def test_its_other_secrets_wait_and_other_services_do_not():
     desired = desired_of(secrets=[wanted("db", "vault", "web"), wanted("key", "vault")])
     desired = replace(desired, rollout=replace(desired.rollout, max_in_flight=2))
     assert rolled(world_of(document(3), secrets, services), desired) == [("id-web", "db_v3")]
+
+
+@pytest.mark.parametrize("has_successor", [False, True])
+def test_the_status_of_a_credential_says_that_it_waits(has_successor):
+    secrets = [generation_secret(1), generation_secret(2, good=False, labels=failure(ago=5) | SEAL)]
+    secrets += [generation_secret(3, good=False)] * has_successor
+    held = leased_world(secrets, [service_of("vault", "db_v1", seems_vault=True)])
+    plan = plan_of(desired_of(secrets=[leased("vault")]), held)
+    assert not actions_of(plan, RollService)
+    assert "waits for an operator" in plan.conditions[0].message
 
 
 def test_pruning_keeps_the_version_that_holds_the_service():
