@@ -71,20 +71,17 @@ def policy(
     `--engine` prints HAProxy rules that allow only the bridge's calls to the engine. They are the
     same for every configuration, so none is read.
     """
-    from bridge.report.policy import engine as engine_policy
     from bridge.report.policy import rules as written
     from bridge.report.policy.script import script
 
     if engine:
-        if options.as_json:
-            print_json({"engine": engine_policy.rights_json()})
-        else:
-            click.echo(engine_policy.haproxy(), nl=False)
+        _print_engine_rules(options)
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
-    is_for_others = (custody or pipeline or reader or requester) and not (only or options.as_json)
-    kept = [] if is_for_others else _kept_rules(configuration, warns=only)
+    is_for_others = any((custody, pipeline, reader, requester))
+    prints_own = any((only, options.as_json, not is_for_others))
+    kept = _kept_rules(configuration, warns=only) if prints_own else []
     bridge_parts, reader_parts = (
         written.policy_parts(desired, vault, kept),
         written.reader_parts(desired, vault),
@@ -112,6 +109,15 @@ def policy(
         _print_policy(requester_parts, part, "`vault.requests`")
     else:
         _print_policy(bridge_parts, part)
+
+
+def _print_engine_rules(options: Options) -> None:
+    from bridge.report.policy import engine as engine_policy
+
+    if options.as_json:
+        print_json({"engine": engine_policy.rights_json()})
+    else:
+        click.echo(engine_policy.haproxy(), nl=False)
 
 
 def _kept_rules(configuration: Configuration, *, warns: bool) -> list[Rule]:

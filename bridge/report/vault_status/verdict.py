@@ -262,7 +262,8 @@ def _judge_secrets(goal: Goal, instance: Instance, heartbeat: Heartbeat) -> dict
     return verdicts
 
 
-def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+def _judge_unfollowed(goal: Goal, status: SecretStatus) -> Verdict | None:
+    """Return the verdict on a secret that no longer follows the path; None if it does."""
     moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
     if status.reason == Reason.LEASE_ENDING and status.cause in NOT_CONFIGURED:
         return _verdict_from_status(Result.HELD, status)
@@ -271,6 +272,12 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     if moved or status.reason in NOT_CONFIGURED:
         message = "tasks use this path's value, but the bridge no longer follows it"
         return Verdict(Result.HELD, message, f"{OPERATORS}: configure the path again")
+    return None
+
+
+def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:
+    if unfollowed := _judge_unfollowed(goal, status):
+        return unfollowed
     if goal.current and status.seen != goal.current:
         unseen = "the request" if goal.path == status.rotate_on else f"v{goal.current.version}"
         return _judge_unseen(unseen, status)
