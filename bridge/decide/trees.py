@@ -192,6 +192,8 @@ class _NameResolver:
         listing = vault.at(tree.place)
         if isinstance(listing, PathList) and not _is_full(tree, self.listed.counts):
             return listing.denied
+        if isinstance(listing, Unreadable) and listing.reason == Reason.PATH_MISSING:
+            return ()  # Vault has no empty folders, so the last path was deleted
         return ("",)
 
     def settle(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:

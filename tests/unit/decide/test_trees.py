@@ -313,6 +313,12 @@ def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None
         assert not plan.holds
 
 
+@pytest.mark.parametrize("mirror_all", [False, True])
+def test_a_missing_folder_has_no_paths(mirror_all: bool) -> None:
+    world = _previews(Unreadable(Reason.PATH_MISSING, "there is no path below it"))
+    assert not resolve(_desired(replace(TREE, mirror_all=mirror_all)), world).desired.secrets
+
+
 @pytest.mark.parametrize("listed", ["abc", DENIED])
 def test_an_alias_follows_a_path_that_may_exist(listed: str | Unreadable) -> None:
     assert len(resolve(_desired(), _previews(listed)).desired.secrets) == 3
