@@ -8,7 +8,7 @@ from dataclasses import replace
 from bridge.decide.causes import with_causes, with_stack_files
 from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
 from bridge.decide.credentials.deadlines import Deadline
-from bridge.decide.credentials.expiry import with_deadlines
+from bridge.decide.credentials.expiry import with_deadlines, with_first_expiry
 from bridge.decide.credentials.generations import Credentials, Generations, generations_by_name
 from bridge.decide.credentials.stage import Stage
 from bridge.decide.decision import NOTHING, Decision
@@ -94,7 +94,7 @@ def summarise(
         doubtful=_doubtful_names(versions.targets, deadlines),
         refusals=refusals(names, wanted, context, decision.holds),
         verifications=services.verifications,
-        seen=seen_in_vault(versions.unlimited, context),
+        seen=with_first_expiry(seen_in_vault(versions.unlimited, context), deadlines, context),
         rollouts=services.rollouts,
         unconfirmed=_unconfirmed_ids(generations),
     )

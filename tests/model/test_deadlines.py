@@ -8,6 +8,8 @@ from typing import cast
 
 import pytest
 
+from bridge.decide.cycle import decide
+from bridge.decide.inferred import infer_vault
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     Content,
@@ -22,7 +24,9 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.model.configuration.notification import Topic
+from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels, custody_meta
 from bridge.model.text.times import moment
@@ -307,6 +311,13 @@ def test_the_seal_comes_first_when_tasks_fail_during_a_rollout(restarts, monkeyp
     assert site.alarm()
     for name in ("db", "one"):
         assert site.condition(name).innermost == Reason.VAULT_UNREACHABLE
+    # A command in another container has only the swarm, and what the leader publishes there.
+    swarm, now = site.look(), site.clock()
+    world = World(infer_vault(site.desired, swarm, now, site.plan.seen), swarm)
+    shown = decide(site.desired, world, Memory(), now)
+    assert {condition.innermost for condition in shown.conditions} == {Reason.VAULT_UNREACHABLE}
+    expiry = "cannot look up" if restarts else "expired at"
+    assert any(expiry in hold.message for hold in shown.holds)
     if not restarts:  # only then is the expiry known
         assert not any(version.quarantined for version in site.look().mirrors)
 

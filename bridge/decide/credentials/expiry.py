@@ -20,6 +20,8 @@ from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
+from bridge.model.vault.view import EVERYTHING, NOT_ASKED, Seen
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Ending
 
 IN_DANGER = 1 / 3
@@ -159,19 +161,14 @@ def _shown_end(deadline: Deadline, context: Context) -> float | None:
 
 def with_deadlines(
     conditions: Iterable[Condition],
-    deadlines: Iterable[Deadline],
+    deadlines: Sequence[Deadline],
     holds: Iterable[Hold],
     context: Context,
 ) -> Iterator[Condition]:
     """Yield the conditions with their alarm, their deadline, and whether a credential is lost."""
     by_secret = grouped((deadline.secret, deadline) for deadline in deadlines)
     alarms = {hold.secret: hold for hold in holds if hold.reason == Reason.LEASE_ENDING}
-    outages = {
-        deadline.service: hold.cause
-        for hold in alarms.values()
-        if hold.cause in VAULT_AWAY
-        for deadline in by_secret.get(hold.secret, ())
-    }
+    outages = dict(_outages(deadlines, alarms, context))
     for condition in conditions:
         result = condition
         if own := by_secret.get(condition.name):
@@ -183,7 +180,33 @@ def with_deadlines(
         yield result
 
 
-def _with_outage(condition: Condition, outages: Mapping[str, Reason | None]) -> Condition:
+def _outages(
+    deadlines: Iterable[Deadline], alarms: Mapping[str, Hold], context: Context
+) -> Iterator[tuple[str, Reason]]:
+    """Yield each service whose credential may have expired in an outage, with its reason."""
+    for deadline in deadlines:
+        alarm = alarms.get(deadline.secret)
+        reason = alarm.cause if alarm else None
+        answer = context.vault.at(deadline.generation.mirror.identity.source)
+        if context.vault.inferred and isinstance(answer, Unreadable) and answer != NOT_ASKED:
+            reason = answer.reason  # a command has the leader's error, but not its alarm
+        if reason and reason in VAULT_AWAY:
+            yield deadline.service, reason
+
+
+def with_first_expiry(errors: Seen, deadlines: Iterable[Deadline], context: Context) -> Seen:
+    """Add the time left to the outage that the leader publishes: no command can look it up then."""
+    outage = errors.get(EVERYTHING)
+    in_use = [deadline for deadline in deadlines if deadline.service]
+    if outage is None or outage.reason not in VAULT_AWAY or not in_use:
+        return errors
+    first = min(in_use, key=lambda deadline: (deadline.lifetime.ends or _AT_ONCE, deadline.secret))
+    expiry = _expiry_text(first, context)
+    message = f"{outage.message}; the leader reports that the credential of {first.secret} {expiry}"
+    return {EVERYTHING: replace(outage, message=message)}
+
+
+def _with_outage(condition: Condition, outages: Mapping[str, Reason]) -> Condition:
     """Name Vault's outage as the cause, if it may have cost a failing service another secret."""
     for service in condition.services:
         if service.state == State.DEGRADED and service.name in outages:

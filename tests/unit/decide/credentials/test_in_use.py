@@ -129,6 +129,14 @@ def test_a_local_command_knows_the_time_left_during_a_seal(later, alarm, lost):
     assert (plan.conditions[0].innermost, plan.conditions[0].lost) == (SEAL[0], lost)
 
 
+def test_a_command_elsewhere_learns_the_time_left_from_the_leader():
+    memory = remember(CONFIGURED, Memory(), in_use(), (), NOW)
+    world = in_use(SEALED, Unreadable(*SEAL, everywhere=True))
+    vault = infer_vault(CONFIGURED, world.swarm, NOW, decide(CONFIGURED, world, memory, NOW).seen)
+    (condition,) = decide(CONFIGURED, replace(world, vault=vault), Memory(), NOW).conditions
+    assert timestamp(NOW + 500) in condition.message
+
+
 def test_a_bridge_that_started_during_the_seal_says_that_it_knows_no_time():
     plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), Memory(), NOW)
     assert alarms(plan) == [("", Reason.VAULT_UNREACHABLE)]
