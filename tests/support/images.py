@@ -15,12 +15,13 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from image.collect import HOME, Tree, surround
 from tests.support.lab import ROOT
 from tests.support.processes import Server, alone_in
-from tests.support.requirements import DEBOOTSTRAP, HAPROXY
+from tests.support.requirements import DEBOOTSTRAP, HAPROXY, static_busybox
 from tests.support.swarm import Engine, PrivateSwarm
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vault-swarm-bridge"
@@ -60,6 +61,23 @@ def pack_bridge(target: Path, package: Path = ROOT / "bridge") -> None:
         archive.add(package, f".{destination}", filter=_owned_by_root)
 
 
+def import_django(swarm: Engine, name: str, project: Path) -> None:
+    """Make an image with Django, gunicorn, `wget`, and a project's package."""
+    requirements = ROOT / "requirements/django.txt"
+    collect = partial(_collect_tree, requirements=requirements)
+    with tempfile.TemporaryDirectory() as folder:
+        tree = Path(folder, "tree.tar")
+        shutil.copyfile(_cached("django", ".tar", collect, requirements, _COLLECT), tree)
+        with tarfile.open(tree, "a", dereference=True) as archive:
+            archive.add(project, project.name, filter=_owned_by_root)
+            archive.add(static_busybox(), f".{HOME}/bin/wget")
+            # Nothing is linked with it, but the C library loads it when the pool's threads exit.
+            for library in Path("/usr/lib").glob("*/libgcc_s.so.1"):
+                archive.add(library)
+        settings = f"ENV DJANGO_SETTINGS_MODULE={project.name}.settings"
+        _import(swarm, tree, name, [f"ENV PATH={HOME}/bin", settings])
+
+
 def import_haproxy(swarm: Engine, name: str) -> None:
     """Make an image of this machine's HAProxy."""
     with tempfile.TemporaryDirectory() as folder:
@@ -91,13 +109,13 @@ def _import(swarm: Engine, tree: Path, name: str, setup: list[str]) -> None:
     docker(swarm, "import", *changes, str(tree), name)
 
 
-def _collect_tree(target: Path) -> None:
-    """Make the tree of an image with all but the bridge itself."""
+def _collect_tree(target: Path, requirements: Path = _RUN) -> None:
+    """Make the tree of an image with Python and these requirements."""
     with tempfile.TemporaryDirectory() as folder:
         packages, tree = Path(folder, "packages"), Path(folder, "tree")
         install = ["install", "--quiet", "--disable-pip-version-check", "--require-hashes"]
         pip = [sys.executable, "-m", "pip", *install, "--no-compile"]
-        _run(*pip, "--target", str(packages), "-r", str(_RUN))
+        _run(*pip, "--target", str(packages), "-r", str(requirements))
         _run(sys.executable, "-B", str(_COLLECT), str(tree), str(packages))
         _pack(tree, target)
 

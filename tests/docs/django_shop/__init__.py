@@ -1,0 +1,1 @@
+"""A Django project that runs in containers, with the packages of requirements/django.txt."""
