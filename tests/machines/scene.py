@@ -1,4 +1,9 @@
-"""Two machines in a swarm with one stack; Vault, PostgreSQL and the bridge beside them."""
+"""Two machines in a swarm with one stack; Vault, PostgreSQL and the bridge beside them.
+
+The machines are slow, so health checks are 20 s apart, and the dispatcher's heartbeat is 30 s.
+A task goes on answering for 5 s after SIGTERM. Each machine flushes its disk every 2 s, so a power
+cut loses little. An idle task on one machine makes the scheduler choose the one that will be cut.
+"""
 
 from __future__ import annotations
 
