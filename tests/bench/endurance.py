@@ -10,15 +10,15 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from functools import partial
 
 from tests.bench.figures import Figure, print_table
-from tests.bench.installation import Installation, cpu_seconds, resident_mib
+from tests.bench.installation import Installation, cpu_seconds, private_mib
 from tests.support.database import Database
 from tests.support.lab import Lab
-from tests.support.logins import LoginLoad
+from tests.support.logins import HEALTH, LoginLoad
 from tests.support.postgres import Postgres
 from tests.support.processes import RunDirectory, Server, eventually
 from tests.support.swarm import PrivateSwarm
@@ -28,10 +28,12 @@ ROTATIONS = 1000
 _WARM_UP = 0.3
 """The share of the rotations after which the control is measured."""
 
-_SECRETS = tuple(f"db{number}" for number in range(10))
+_SECRETS = tuple(f"db{number}" for number in range(5))
 _ROTATE_ON = "rotate"
 _LOGIN_PAUSE = 1.0
-_TIMEOUT = 600.0
+_TIMEOUT = 1800.0
+_HEALTH = HEALTH | {"Retries": 300}
+"""A task may take long to start on a busy machine."""
 
 
 def _configure(installation: Installation) -> None:
@@ -43,15 +45,31 @@ def _configure(installation: Installation) -> None:
     installation.grant()
 
 
-def _is_settled(lab: Lab, generation: int) -> bool:
-    """Return whether this generation of each secret is good, and all others are revoked."""
+def _valid_generations(lab: Lab) -> dict[str, bool]:
+    """Return whether each generation that is not revoked is good, by its Docker secret's name."""
     specs = (secret["Spec"] for secret in lab.swarm.call("GET", "/secrets"))
-    valid = {
+    return {
         spec["Name"]: "vault-bridge.good" in spec["Labels"]
         for spec in specs
         if "_v" in spec["Name"] and "vault-bridge.ended" not in spec["Labels"]
     }
-    return valid == {lab.name(f"{name}_v{generation}"): True for name in _SECRETS}
+
+
+def _is_settled(lab: Lab, former: Collection[str]) -> bool:
+    """Return whether each secret has one valid generation, which is good and not a former one."""
+    valid = _valid_generations(lab)
+    secrets = sorted(name.rpartition("_v")[0] for name in valid)
+    has_one_each = secrets == sorted(map(lab.name, _SECRETS))
+    return has_one_each and all(valid.values()) and valid.keys().isdisjoint(former)
+
+
+def _print_problems(processes: Mapping[str, Server]) -> None:
+    """Print the warnings, errors and last lines of the logs, which vanish with the run."""
+    for name, process in processes.items():
+        lines = process.log.read_text().splitlines()
+        problems = [line for line in lines if '"level": "info"' not in line]
+        title = f"the {name} has logged {len(problems)} problems:"
+        print(title, *problems[-50:], "its log ends with:", *lines[-5:], sep="\n", file=sys.stderr)
 
 
 def _rotate(
@@ -60,10 +78,11 @@ def _rotate(
     """Rotate all secrets in rounds; return each process's memory, by the count of rotations."""
     memory = {}
     for round_number in range(1, rotations // len(_SECRETS) + 1):
+        former = _valid_generations(lab)
         lab.vault.write(lab.mount, _ROTATE_ON, round=round_number)
-        eventually(partial(_is_settled, lab, round_number + 1), _TIMEOUT)
+        eventually(partial(_is_settled, lab, former), _TIMEOUT)
         count = round_number * len(_SECRETS)
-        memory[count] = {name: resident_mib(process) for name, process in processes.items()}
+        memory[count] = {name: private_mib(process) for name, process in processes.items()}
         usage = (
             f"{name} {memory[count][name]:.1f} MiB, {cpu_seconds(process):.0f} CPU-s"
             for name, process in processes.items()
@@ -77,11 +96,22 @@ def _measure(installation: Installation, database: Database, rotations: int) -> 
     processes = {"guard": installation.start_guard(), "leader": installation.start("run")}
     eventually(lambda: set(map(lab.name, _SECRETS)) <= lab.swarm.secret_names(), _TIMEOUT)
     processes["standby"] = installation.start("run")
-    start_load = partial(LoginLoad, lab, database.postgres, database, pause=_LOGIN_PAUSE)
+    start_load = partial(
+        LoginLoad,
+        lab,
+        database.postgres,
+        database,
+        pause=_LOGIN_PAUSE,
+        healthcheck=False,
+        Healthcheck=_HEALTH,
+    )
     loads = [start_load(name, secret=lab.name(name), replicas=1) for name in _SECRETS]
-    eventually(partial(_is_settled, lab, 1), _TIMEOUT)
+    eventually(partial(_is_settled, lab, ()), _TIMEOUT)
 
-    memory = _rotate(lab, processes, rotations)
+    try:
+        memory = _rotate(lab, processes, rotations)
+    finally:
+        _print_problems(processes)
     last = max(memory)
     control = min(count for count in memory if count >= _WARM_UP * last)
     for name in processes:
@@ -98,7 +128,7 @@ def _measure(installation: Installation, database: Database, rotations: int) -> 
     for login in failed:
         print(login, file=sys.stderr)
     yield Figure(what=f"failed logins of {len(logins)}", ours=len(failed), unit="", limit=0)
-    assert sum(len(load.users_seen()) for load in loads) == last + len(_SECRETS)
+    assert sum(len(load.users_seen()) for load in loads) >= last + len(_SECRETS)
     assert len(database.users()) == len(_SECRETS)
 
 

@@ -70,10 +70,10 @@ class Installation:
             process.kill()
 
 
-def resident_mib(server: Server) -> float:
-    """Return a process's resident memory."""
+def private_mib(server: Server) -> float:
+    """Return a process's resident memory without mapped files, which the kernel may evict."""
     status = Path(f"/proc/{server.process.pid}/status").read_text()
-    return int(re.findall(r"VmRSS:\s*(\d+)", status)[0]) / 1024
+    return int(re.findall(r"RssAnon:\s*(\d+)", status)[0]) / 1024
 
 
 def cpu_seconds(server: Server) -> float:
