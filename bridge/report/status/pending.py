@@ -12,7 +12,7 @@ from typing import TypeVar
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import OperatorRequest
+from bridge.model.stored.requests import Do, OperatorRequest
 
 _Condition = TypeVar("_Condition", Condition, ServiceCondition)
 
@@ -67,6 +67,8 @@ def _with_request(
     condition: Condition, request: OperatorRequest, leader: str, obstacle: str
 ) -> Condition:
     """Return a condition that names the secret's pending request, and who will carry it out."""
+    if request.do == Do.FORGET and condition.reason == Reason.REVOCATION_FAILED and leader:
+        return condition  # its message says what the request waits for
     who = "no bridge runs: `vault-bridge sync`"
     if leader or obstacle:
         who = f"the bridge on {leader}" if leader else who
