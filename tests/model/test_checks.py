@@ -69,7 +69,7 @@ def test_a_missing_alarm_is_noticed(danger):
 )
 def test_a_setting_of_the_leased_model_holds_a_rotation(settings, reason):
     model = at_rest(ACTIONS, **settings)
-    model.somebody_asks_for_a_rotation()
+    model.rotate("db", "", "")
     model.time_passes(4)
     assert reason in reasons(model)
 
