@@ -33,7 +33,7 @@ class Alarms(LeasedMachine):
     def __init__(self) -> None:
         super().__init__()
         self._silent_since: dict[tuple[str, str, bool], float] = {}
-        self._listened_at = 0.0
+        self._next_cycle_by = 0.0
 
     def a_plan_is_made(self, world: World, plan: Plan) -> None:
         super().a_plan_is_made(world, plan)
@@ -43,9 +43,10 @@ class Alarms(LeasedMachine):
     def no_credential_ends_unannounced(self, plan: Plan) -> None:
         """Only a replacement that exists may silence the alarm, and only for its rollout."""
         now = self.clock()
-        if now - self._listened_at > LONGEST_PAUSE:
+        if now > self._next_cycle_by:
             self._silent_since = {}  # no bridge could raise it
-        self._listened_at = now
+        may_sleep = plan.finished and not plan.doubtful
+        self._next_cycle_by = now + (LONGEST_PAUSE if may_sleep else 1)
         alarmed = {hold.secret for hold in plan.holds if hold.reason in ALARMS and not hold.waits}
         assert not alarmed or exit_code(plan) != Exit.DONE, f"exit 0 with an alarm for {alarmed}"
         silent = [
