@@ -28,7 +28,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
+.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -89,6 +89,9 @@ lint: $(STAMP) ## Run the linters for code and documents
 
 types: $(STAMP) ## Check the types
 	$(BIN)/mypy
+
+types-macos: $(STAMP) ## Check that the code uses nothing unguarded that only Linux has
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 
 contracts: $(STAMP) ## Check which layer imports which
 	$(BIN)/lint-imports
