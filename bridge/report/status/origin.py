@@ -69,7 +69,9 @@ def print_leader(
 
 def print_unreachable(error: str, console: Console) -> None:
     """Print that the command could not reach Vault, and so shows only what the leader knows."""
-    console.print(Text(f"Leases were not looked up: Vault does not answer here ({error})."))
+    console.print(
+        Text(f"The current lease TTLs are unknown: Vault does not answer here ({error}).")
+    )
 
 
 def view_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
