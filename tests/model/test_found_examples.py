@@ -621,7 +621,8 @@ def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
         crashes=False,
     )
     model.a_whole_rotation(name="db", kind="late", how="")
-    assert not any(update.unconverged for update in trace.updates)
+    given_v1 = [update.service for update in trace.updates if "db_v1" in update.added]
+    assert given_v1 == ["a", "b", "b", "a"]  # `b` has the only place when both must roll back
     model.teardown()
 
 
@@ -646,7 +647,8 @@ def test_a_rollback_waits_for_a_running_update_after_a_kill():
     model.an_answer_is_lost(after=3, done=True)
     model.time_passes(times=3)
     model.teardown()
-    assert not any(update.unconverged for update in trace.updates)
+    given_v1 = [update.service for update in trace.updates if "db_v1" in update.added]
+    assert given_v1 == ["a", "b", "b", "a"]  # `b` has the only place when both must roll back
 
 
 def test_a_record_that_only_a_copy_has_is_not_inherited():
@@ -674,7 +676,8 @@ def test_a_record_that_only_a_copy_has_is_not_inherited():
     model.rotate(path="key", kind="good")
     model.teardown()
     versions = next(frame.versions for frame in trace.frames if "key_v3" in frame.specs["c"])
-    assert versions["key_v3"].records[model.ids["c"]].before_ids == {versions["key_v2"].id}
+    record = versions["key_v3"].records[model.ids["c"]]
+    assert [reference["SecretName"] for reference in record.before] == ["key"]
 
 
 def test_a_repaired_reference_is_no_rollback_target_of_its_own():

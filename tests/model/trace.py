@@ -24,14 +24,12 @@ class Sent:
 
     Attributes:
         added: The names of the Docker secrets that it added.
-        unconverged: The other services that Swarm was updating, and that lacked new tasks.
     """
 
     at: float
     service: str
     added: set[str]
     is_no_op: bool
-    unconverged: set[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -127,15 +125,12 @@ class Trace:
     def _has_converged(self, raw: Json) -> bool:
         return len(self._model.up_to_date(raw)) >= replicas_of(raw)
 
-    def _record_update(self, service_id: str, before: Json, after: Json) -> None:
-        others = (raw for raw in self._model.swarm.services() if raw["ID"] != service_id)
-        updating = (raw for raw in others if raw.get("UpdateStatus", {}).get("State") == "updating")
+    def _record_update(self, _service_id: str, before: Json, after: Json) -> None:
         sent = Sent(
             at=self._model.clock(),
             service=after["Name"],
             added=_names(after) - _names(before),
             is_no_op=before == after,
-            unconverged={raw["Spec"]["Name"] for raw in updating if not self._has_converged(raw)},
         )
         self.updates.append(sent)
 
