@@ -41,22 +41,24 @@ class Alarms(LeasedMachine):
             self.verdicts.kept(self.no_credential_ends_unannounced)(plan)
 
     def no_credential_ends_unannounced(self, plan: Plan) -> None:
-        """Only a replacement that exists may silence the alarm, and only for its rollout."""
+        """The alarm may await a recovery only if a replacement exists, or the loss is reported."""
         now = self.clock()
         if now > self._next_cycle_by:
             self._silent_since = {}  # no bridge could raise it
         may_sleep = plan.finished and not plan.doubtful
         self._next_cycle_by = now + (LONGEST_PAUSE if may_sleep else 1)
         alarmed = {hold.secret for hold in plan.holds if hold.reason in ALARMS and not hold.waits}
-        assert not alarmed or exit_code(plan) != Exit.DONE, f"exit 0 with an alarm for {alarmed}"
+        lost = {condition.name for condition in plan.conditions if condition.lost}
+        if alarmed or lost:
+            assert exit_code(plan) != Exit.DONE, f"exit 0 in spite of {alarmed | lost}"
         silent = [
-            (service, version.docker_name, self._has_replacement(version))
+            (service, version.docker_name, version.secret in lost or self._has_replacement(version))
             for service, version in self._held_credentials()
             if version.secret not in alarmed and self._is_in_danger(version)
         ]
         self._silent_since = {key: self._silent_since.get(key, now) for key in silent}
-        for (service, name, has_replacement), since in self._silent_since.items():
-            limit = RECOVERY if has_replacement else REACTION
+        for (service, name, may_wait), since in self._silent_since.items():
+            limit = RECOVERY if may_wait else REACTION
             assert now - since <= limit, f"{service} loses {name} without an alarm: {plan.holds}"
 
     def _held_credentials(self) -> Iterator[tuple[str, SecretVersion]]:
