@@ -52,7 +52,7 @@ class Alarms(LeasedMachine):
         if alarmed or lost:
             assert exit_code(plan) != Exit.DONE, f"exit 0 in spite of {alarmed | lost}"
         silent = [
-            (service, version.docker_name, version.secret in lost or self._has_replacement(version))
+            (service, version.docker_name, self._may_wait(service, version, lost))
             for service, version in self._held_credentials()
             if version.secret not in alarmed and self._is_in_danger(version)
         ]
@@ -79,6 +79,14 @@ class Alarms(LeasedMachine):
         if life.by == "people":
             return not self.vault.away and self.leases.forbidden.isdisjoint(LOOKUPS)
         return life.ends <= self.clock() + WARNING
+
+    def _may_wait(self, service: str, version: SecretVersion, lost: set[str]) -> bool:
+        if self._has_replacement(version):
+            return True
+        now = self.clock()
+        silent_since = self._silent_since.get((service, version.docker_name, False), now)
+        expired_unannounced = silent_since < self.credential(version).ends <= now
+        return version.secret in lost and not expired_unannounced
 
     def _has_replacement(self, version: SecretVersion) -> bool:
         own = self.look().mirrors_of("default", version.secret)
