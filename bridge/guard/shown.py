@@ -100,6 +100,8 @@ def service(raw: Json) -> Json:
     digests = {FRAME: frame_of(raw["Spec"]), FINGERPRINT: fingerprint(raw["Spec"])}
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
     visible["Spec"]["TaskTemplate"][SEEMS_VAULT] = seems_a_vault_server(raw["Spec"])
+    # Without this key, the bridge takes the constraints for hidden, as older guards hid them.
+    visible["Spec"]["TaskTemplate"].setdefault("Placement", {})
     return visible
 
 

@@ -388,8 +388,13 @@ def _node(raw: Json) -> tuple[str, bool]:
 
 
 def _all_nodes(raws: Iterable[Json]) -> tuple[Node, ...]:
-    nodes, unread = _parse_each("node", raws, Node.read)
+    nodes, unread = _parse_each("node", raws, _without_address)
     return () if unread else tuple(sorted(nodes, key=lambda node: node.id))
+
+
+def _without_address(raw: Json) -> Node:
+    """Parse a node as the guard shows it, so that decisions do not depend on a guard."""
+    return Node.read({**raw, "Status": {"State": raw["Status"].get("State")}})
 
 
 def _node_name(raw: Json) -> tuple[str, str]:
