@@ -96,7 +96,9 @@ def test_the_launcher_renders_through_a_remote_engine(
     launcher.file.write_text(launcher.text())
     (runner / "my stack.yml").write_text("services: {web: {secrets: [pw]}}")
     secrets = "secrets: {pw: {external: true, name: '${PW_NAME}'}}"
-    host = ssh_server.address(lab.swarm.host.removeprefix("unix://"))
+    # The command line of Docker 20.10 accepts no socket's path in the address.
+    ssh_server.allow(f'command="docker --host {lab.swarm.host} system dial-stdio"')
+    host = ssh_server.address()
     environ = lab.environ(DOCKER_HOST=host, PATH=ssh_server.client(), PW_NAME=lab.name("db_v9"))
 
     def render(*arguments: str) -> subprocess.CompletedProcess[str]:

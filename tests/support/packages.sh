@@ -46,6 +46,12 @@ servers() {
 	[ -z "${BRIDGE_TEST_FILTERED:-}" ] || need haproxy haproxy
 }
 
+browser() {
+	need chromium chromium
+	# Playwright brings its own Node.js, but not this library of it.
+	ldconfig -p 2>/dev/null | grep -q libatomic.so.1 || missing="$missing libatomic1"
+}
+
 delivery() {
 	servers
 	need git git
@@ -57,7 +63,7 @@ delivery() {
 	need docker-registry docker-registry
 	need prometheus prometheus
 	need /usr/sbin/debootstrap debootstrap
-	need chromium chromium
+	browser
 	need /lib/systemd/systemd systemd
 	need dbus-daemon dbus
 }
@@ -84,7 +90,7 @@ list_missing() {
 	servers) servers ;;
 	clocks) servers; need faketime faketime ;;
 	engines) servers; need docker-registry docker-registry ;;
-	picture) need chromium chromium ;;
+	picture) browser ;;
 	delivery) delivery ;;
 	backends) backends ;;
 	acceptance) delivery; backends ;;
