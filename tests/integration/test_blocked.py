@@ -170,8 +170,7 @@ def test_rotation_resumes_once_a_node_accepts_tasks(lab: Lab) -> None:
     process.wait_for("rolling")
     lab.swarm.update_node(node["ID"], Availability="drain")
     try:
-        process.wait_for("blocked", service=lab.name("a"))
-        process.wait_for("blocked", service=lab.name("b"))
+        eventually(lambda: _reasons_of_services(lab) == {"CannotBeScheduled"})
         for secret in lab.status(code=3).values():
             assert "not available" in _assert_all_held(secret, "CannotBeScheduled")
     finally:
@@ -182,6 +181,11 @@ def test_rotation_resumes_once_a_node_accepts_tasks(lab: Lab) -> None:
     assert not process.lines("set_aside")
     assert not process.lines("rolling_back")
     assert process.stop() == 0
+
+
+def _reasons_of_services(lab: Lab) -> set[str]:
+    secrets = lab.status(code=None).values()
+    return {service["reason"] for secret in secrets for service in secret["services"]}
 
 
 def _assert_all_held(status: Json, reason: str) -> str:
