@@ -65,7 +65,7 @@ def has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
 def report_unplaced(rollout: ServiceRollout) -> None:
     """Name the cause if a service is down for want of a node, even under an endless update."""
     service = rollout.service
-    if not rollout.status.lacks_tasks or rollout.status.changes or rollout.updating:
+    if not rollout.status.lacks_tasks or rollout.status.changes:
         return
     if service.exits or rollout.observed.crashing:
         return

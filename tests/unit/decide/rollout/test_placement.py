@@ -142,9 +142,10 @@ def test_a_version_becomes_good_without_a_service_that_could_not_try_it(has_cras
 
 
 @pytest.mark.parametrize("update", [None, UpdateState.UPDATING])
-def test_a_service_without_a_node_proves_nothing_and_is_not_synced(update):
+@pytest.mark.parametrize("seconds", [2, 5000])
+def test_a_service_without_a_node_proves_nothing_and_is_not_synced(update, seconds):
     old = service_of("old", "db_v2", constraints=ON_GONE, update=update)
-    plan, _ = after(desired_of("old"), world_with({}, [old], [pending(old, "db_v2")]), 1, 5000)
+    plan, _ = after(desired_of("old"), world_with({}, [old], [pending(old, "db_v2")]), 1, seconds)
     assert labels.GOOD not in marks(plan)
     (condition,) = plan.conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.CANNOT_BE_SCHEDULED)
