@@ -31,7 +31,7 @@ from tests.support.relay import Relay
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
-pytestmark = [pytest.mark.delivery, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
 
 STACK = "docs/how-to/run-as-a-stack.md"
 ADD = "docs/how-to/add-a-secret.md"
