@@ -4,6 +4,7 @@ Run as a script with a release on ``PYTHONPATH``, it prints that release's ``sur
 """
 
 import dataclasses
+import enum
 import importlib
 import inspect
 from unittest.mock import Mock
@@ -112,6 +113,10 @@ def _signature(name, found):
     if not (is_ours or inspect.isroutine(found) or dataclasses.is_dataclass(found)):
         return
     parameters = inspect.signature(found).parameters.values()
+    if isinstance(found, enum.EnumType):
+        # The releases were recorded on Python 3.11. Later ones describe any enum as `(*values)`.
+        _, *of_metaclass = inspect.signature(type(found).__call__).parameters.values()
+        parameters = [p for p in of_metaclass if p.kind != p.VAR_POSITIONAL]
     required = [p.name for p in parameters if p.default is p.empty]
     yield f"python {name} requires({', '.join(required)})"
     for place, p in enumerate(parameters):

@@ -81,7 +81,9 @@ class _Tls:
         authority = Authority(self._folder / name)
         for file, new in zip((self.certificate, self.key), authority.issue(name), strict=True):
             file.write_bytes(new.read_bytes())
-        return ssl.create_default_context(cafile=str(authority.file))
+        context = ssl.create_default_context(cafile=str(authority.file))
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the CA has no keyUsage, on purpose
+        return context
 
 
 @pytest.fixture
