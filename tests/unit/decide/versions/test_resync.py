@@ -305,4 +305,4 @@ def test_lease_shared_by_two_copies_of_a_version_stays_valid() -> None:
     planned = plan_of(desired(now), world)
     (note,) = actions_of(planned, Annotate)
     assert (note.docker_name, note.reason) == ("db_v3", Reason.CREDENTIAL_ENDED)
-    assert "goes on" in note.why
+    assert "has the same credential" in note.why
