@@ -105,7 +105,7 @@ def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) 
     assert role in note["message"]
     port = free_port()
     lab.settings(http={"listen": f"127.0.0.1:{port}"})
-    new_token("24s")
+    new_token("45s")
     bridge = lab.start()
     bridge.wait_for("mirrored")
     metric = "\nvault_bridge_credential_expires_timestamp_seconds "
@@ -114,6 +114,17 @@ def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) 
     lab.vault.put(role, token_period="3h")  # the next renewal reaches the maximum
     bridge.wait_for("token_ending")
     eventually(lambda: metric in _metrics(port))
+
+
+def test_a_new_token_in_the_file_is_renewed_without_a_read(lab: Lab, policy: str) -> None:
+    """The next poll may be further away than the token's TTL."""
+    lab.token_file.write_text(lab.vault.make_token(policy, period="30h"))
+    settings = VaultSettings(address=lab.vault.address, auth=TokenFile(str(lab.token_file)))
+    with closing(Vault(settings)) as vault:
+        vault.login()
+        lab.token_file.write_text(lab.vault.make_token(policy, period="3h"))
+        vault.keep()
+        assert vault.pause == pytest.approx(2 * HOUR, abs=60)
 
 
 def test_the_short_token_of_an_agent_raises_no_lasting_alarm(lab: Lab, policy: str) -> None:

@@ -236,6 +236,9 @@ class Login:
         if not self._auth.logs_in:
             if self._credential.read() not in ((), self._token_files):
                 self._token = None  # an agent has written a new token
+                # Its TTL is needed now: it may expire before the next read.
+                with suppress(VaultError):
+                    self._token = self._log_in()
                 return
             if token.unknown and now >= self._next_try:
                 self._retry_lookup(token, now)
