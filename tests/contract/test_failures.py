@@ -10,6 +10,7 @@ from bridge.errors import SwarmRefused
 from bridge.model.text.times import instant
 from tests.contract.sides import SwarmSide, is_finished
 from tests.support.fakes import FIRST, LATE, POISON
+from tests.support.swarm import LONG_MONITOR
 
 # --- failures ------------------------------------------------------------------------------------
 
@@ -19,6 +20,8 @@ def _bad_roll(
 ) -> str:
     side.secret("good")
     side.secret("bad", content)
+    if content == POISON and action != "continue":
+        update["Monitor"] = LONG_MONITOR
     service = side.deploy("api", "good", replicas, action, **update)
     side.roll(service, "bad")
     return service
@@ -126,7 +129,7 @@ def test_a_failed_rollback_is_paused(side: SwarmSide) -> None:
     """The secret of the rollback target was removed meanwhile."""
     side.secret("good")
     side.secret("bad", FIRST)
-    service = side.deploy("api", "good", 2, Order="stop-first", Parallelism=0)
+    service = side.deploy("api", "good", 2, Order="stop-first", Parallelism=0, Monitor=LONG_MONITOR)
     reference = side.reference("good")
     side.roll(service, "bad")
     side.client.remove_secret(reference["SecretID"])
@@ -166,7 +169,8 @@ def _unstarted_count(side: SwarmSide, service: str) -> int:
 
 def test_any_write_resumes_a_paused_update(side: SwarmSide) -> None:
     """Even a no-op write does; the update then fails and pauses again."""
-    service = _bad_roll(side, "pause", 4)
+    # The updater goes on with the next slot until it learns of a failure, and one must be left.
+    service = _bad_roll(side, "pause", 6)
     side.until_state(service, "paused")
     # The updater may have begun a slot whose task is not listed yet. It ignores a no-op write until
     # that slot is done.

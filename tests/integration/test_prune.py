@@ -17,6 +17,7 @@ from bridge.model.swarm.view import SwarmView
 from tests.integration.test_failure import POISON
 from tests.support.lab import Lab
 from tests.support.processes import eventually
+from tests.support.swarm import LONG_MONITOR
 
 
 def _in_specs(swarm: SwarmView) -> frozenset[str]:
@@ -63,7 +64,7 @@ def test_swarms_rollback_needs_what_a_careless_prune_removes(
     lab: Lab, protection: object, running: int
 ) -> None:
     """A poisoned version, and a service that Swarm rolls back: 1/1 with I1, and 0/1 without."""
-    lab.settings(retain={"versions": 1, "min_age": "0s"}, rollout={"bake": "1s", "timeout": "20s"})
+    lab.settings(retain={"versions": 1, "min_age": "0s"}, rollout={"bake": "1s", "timeout": "60s"})
     lab.secret("pw", {"api": {"target": "pw"}})
     lab.rotate("pw")
     lab.sync()
@@ -72,7 +73,7 @@ def test_swarms_rollback_needs_what_a_careless_prune_removes(
         replicas=1,
         command=POISON,
         secrets=[(lab.name("pw_v1"), "pw")],
-        update={"FailureAction": "rollback", "Order": "stop-first"},
+        update={"FailureAction": "rollback", "Order": "stop-first", "Monitor": LONG_MONITOR},
     )
     lab.swarm.wait_running(lab.name("api"), 1)
     lab.sync()

@@ -12,6 +12,7 @@ from bridge.model.swarm.service import LIVE_STATES
 from tests.integration.test_failure import POISON
 from tests.support.lab import Lab
 from tests.support.processes import eventually
+from tests.support.swarm import LONG_MONITOR
 
 
 def test_global_and_empty_services_roll(lab: Lab) -> None:
@@ -146,7 +147,7 @@ def test_newer_version_replaces_somebody_elses_paused_update(lab: Lab) -> None:
         replicas=2,
         command=POISON,
         secrets=[(lab.name("pw_v1"), "pw")],
-        update={"FailureAction": "pause", "Order": "stop-first"},
+        update={"FailureAction": "pause", "Order": "stop-first", "Monitor": LONG_MONITOR},
     )
     lab.swarm.wait_running(lab.name("api"), 2)
     lab.sync()

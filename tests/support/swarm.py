@@ -34,6 +34,13 @@ SLEEP = 'trap "exit 0" TERM; sleep 99999 & wait'
 """The end of a shell script: sleeps at no cost, and exits at once on SIGTERM."""
 
 SLEEPER = ["sh", "-c", SLEEP]
+
+LONG_MONITOR = 15 * 10**9
+"""For an update that Swarm itself must find failed.
+
+A task that exits at once is reported as running first, and on a busy machine as failed only seconds
+later. Swarm ignores a failure that it learns of after the monitor period.
+"""
 _NANO = 1_000_000_000
 
 _PREPARE = """\
