@@ -314,7 +314,9 @@ def test_unknown_lease_or_accessor_is_absent_and_not_renewable(side: LeaseSide) 
 def test_database_outage_is_transient_and_revocations_are_accepted(side: LeaseSide) -> None:
     """An outage differs from a refusal, and a revoked lease has no time left."""
     issued, other, client = side.issue(), side.issue(), side.client
+    # Neither provisional token may expire while the tokens are counted.
     client.renew_token(issued.accessor)
+    client.renew_token(other.accessor)
     side.stop_database()
     before = side.custodies()
     calls: list[Callable[[], object]] = [
