@@ -187,7 +187,7 @@ def _follow(
 def _report_outcome(options: Options, plan: Plan, name: str, *, back: bool) -> Exit:
     """Print the failures and holds after a request, and return the exit code."""
     from bridge.report.status.exits import exit_code, outcome
-    from bridge.report.status.table import words_of
+    from bridge.report.status.messages import words_of
 
     result = outcome(plan, name, back=back)
     code = exit_code(result)

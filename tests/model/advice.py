@@ -7,8 +7,8 @@ import shlex
 
 from bridge.model.cycle.conditions import Condition
 from bridge.operate.requests import Operator, WishRefused
+from bridge.report.status.messages import words_of
 from bridge.report.status.pending import with_who_begins
-from bridge.report.status.table import words_of
 from tests.model.promises import Promises
 from tests.model.runs import step
 

@@ -35,7 +35,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
 from bridge.model.versions.labels import GOOD, labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity, Source
-from bridge.report.status.table import words_of
+from bridge.report.status.messages import words_of
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 

@@ -18,14 +18,8 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import largest_unit, moment
 from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
-from bridge.report.status.table import (
-    age,
-    detail_lines,
-    lease_words,
-    state_of,
-    tasks_of,
-    unchecked_lines,
-)
+from bridge.report.status.messages import detail_lines
+from bridge.report.status.table import age, lease_words, state_of, tasks_of, unchecked_lines
 from bridge.report.terminal.rows import OF_STATE, print_table, print_words
 
 _NAMED_IN = {

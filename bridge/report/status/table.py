@@ -2,32 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
-from itertools import chain
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from bridge import encode
-from bridge.decide.causes import with_failed_correction
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
-from bridge.model.reasons import VAULT_AWAY, Owner, Reason, State
+from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import largest_unit, timestamp
-from bridge.model.vault.view import NOT_ASKED
 from bridge.model.versions.source import Ending
-from bridge.report.instance_holds import condition_of_instance, unshown_instance_holds
 from bridge.report.next_step import (
-    affected_services,
     next_step,
     step_for_unchecked,
-    step_sentences,
-    with_deadline,
     without_lease_ids,
 )
+from bridge.report.status.messages import overview_lines
+from bridge.report.status.messages import words_of as words_of  # noqa: PLC0414 - released here
 from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
 
 
@@ -136,7 +129,7 @@ def print_status(
         print_table(_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
     lines = list(_omitted_lines(len(conditions) - len(shown), len(shown)))
-    lines += _overview_lines(conditions, holds)
+    lines += overview_lines(conditions, holds)
     lines += _outage_lines(conditions, holds, now)
     for condition in shown:
         if condition.state != State.ROLLING:  # a rotation has its one line already
@@ -335,159 +328,6 @@ def state_of(service: ServiceCondition) -> Text:
 def age(created: float | None, now: float) -> str:
     """Return the time since ``created``, in its largest unit."""
     return "-" if created is None else largest_unit(now - created)
-
-
-@dataclass(frozen=True, slots=True)
-class _Message:
-    """A message about a secret, or about some of its services."""
-
-    secret: Condition
-    services: tuple[str, ...]
-    text: str
-    reason: Reason
-    state: State
-    names_services: bool = field(default=False, kw_only=True)
-
-    @property
-    def about(self) -> str:
-        """The names of the secret and the services concerned."""
-        name = self.secret.name or "all secrets"
-        if self.names_services or not self.services:
-            return name
-        return f"{name} on {few(self.services)}"
-
-    @property
-    def needs_somebody(self) -> bool:
-        """Whether a next step belongs to the message."""
-        if self.secret.reason == Reason.WISHED:
-            return False  # the step might repeat the pending request
-        if self.state == State.ROLLING:
-            return self.secret.cause == Reason.STALE_DEPLOY
-        if self.state == State.SYNCED:
-            return self.secret.state == State.SYNCED and self.reason == self.secret.reason
-        return self.text != NOT_ASKED.message
-
-    @property
-    def cause(self) -> tuple[str, Reason, State]:
-        """The key by which equal messages of several secrets are grouped."""
-        return self.text, self.reason, self.state
-
-
-def words_of(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
-    """Yield each message once, and each secret's next step below the message of its cause.
-
-    A cause that several secrets share, such as an outage, is one message. If a service waits for
-    the same reason as its secret, only the secret's message is yielded.
-    """
-    return _message_lines(_all_messages(conditions, holds), _in_one_line)
-
-
-def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``words_of``, with a line for each step."""
-    return _message_lines(_all_messages([condition], holds), _one_to_a_line)
-
-
-_ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
-"""Reasons that have steps, but belong to a healthy rotation while their state is ``Rolling``."""
-
-
-def _overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
-    """Like ``words_of``, with only the first step, and one message on a secret's progress."""
-    messages = []
-    with_progress = set()
-    for message in _all_messages(conditions, holds):
-        is_ordinary = message.reason.owner == Owner.NOBODY or message.reason in _ORDINARY_WAITS
-        if message.state == State.ROLLING and is_ordinary:
-            if message.secret.name in with_progress:
-                continue
-            with_progress.add(message.secret.name)
-        messages.append(message)
-    return _message_lines(messages, _only_the_first)
-
-
-_StepLayout = Callable[[list[str], str], list[str]]
-"""Turns the sentences of a secret's steps into lines, given the word for the secret."""
-
-
-def _in_one_line(sentences: list[str], _name: str) -> list[str]:
-    return [". ".join(sentences)]
-
-
-def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
-    return sentences
-
-
-def _only_the_first(sentences: list[str], name: str) -> list[str]:
-    first, *others = sentences
-    if not others or not name:  # a hold on all secrets has no page of its own
-        return sentences
-    return [f"{first}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
-
-
-def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
-    holds = tuple(holds)
-    of_instance = map(condition_of_instance, unshown_instance_holds(conditions, holds))
-    conditions = tuple(with_failed_correction(condition, holds) for condition in conditions)
-    own = chain(*map(_messages, (*of_instance, *conditions)))
-    return [*own, *dict.fromkeys(_hold_messages(conditions, holds))]
-
-
-def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_somebody)
-    leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
-    by_cause = grouped((message.cause, message) for message in messages)
-    for (text, reason, _), alike in by_cause.items():
-        separator = "; " if any(message.services for message in alike) else ", "
-        yield f"{few([message.about for message in alike], separator)}: {text} ({reason})"
-        yield from _step_lines([m.secret for m in alike if leading.get(m.secret.name) is m], layout)
-
-
-def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
-    return message.reason != message.secret.innermost, message.reason != message.secret.reason
-
-
-def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
-    """Yield the next steps of the secrets that share a message, each step once."""
-    name = "NAME" if conditions[1:] else ""
-    services = {service for condition in conditions for service in affected_services(condition)}
-    service = services.pop() if len(services) == 1 else ""
-    names_by_lines: dict[tuple[str, ...], list[str]] = {}
-    for condition in conditions:
-        if sentences := step_sentences(condition, name=name, service=service):
-            *lines, last = layout(sentences, name or condition.name)
-            lines.append(with_deadline(last, condition))
-            names_by_lines.setdefault(tuple(lines), []).append(condition.name)
-    for (first, *others), names in names_by_lines.items():
-        yield f"  To do{f' for {few(names)}' if len(names) < len(conditions) else ''}: {first}"
-        yield from (f"    {line}" for line in others)
-
-
-def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
-    """Yield the holds that a secret's condition hides: behind a failure, or failed revocations."""
-    by_name = {condition.name: condition for condition in conditions}
-    for hold in holds:
-        secret = by_name.get(hold.secret)
-        if secret is None or hold.waits or hold.message == secret.message:
-            continue
-        concerns_secret = not hold.service or hold.reason == Reason.LEASE_ENDING
-        is_behind_failure = secret.state == State.DEGRADED and concerns_secret
-        if is_behind_failure or hold.reason == Reason.REVOCATION_FAILED:
-            yield _Message(secret, (), hold.message, hold.reason, State.HELD)
-
-
-def _messages(condition: Condition) -> Iterator[_Message]:
-    reason = condition.reason
-    service_messages = {service.message_with_name for service in condition.services}
-    service_messages |= {service.message for service in condition.services}
-    has_own_message = bool(condition.message) and condition.message not in service_messages
-    if has_own_message:
-        yield _Message(condition, (), condition.message, reason, condition.state)
-    reported = (
-        s for s in condition.services if s.message and not (has_own_message and s.reason == reason)
-    )
-    for cause, alike in grouped(((s.message, s.reason, s.state), s) for s in reported).items():
-        names = tuple(service.name for service in alike)
-        yield _Message(condition, names, *cause, names_services=alike[0].is_named)
 
 
 def first_end(conditions: Iterable[Condition], now: float) -> str:

@@ -18,7 +18,7 @@ from bridge.model.versions.documents import KvDocument, Life, StaticDocument, Un
 from bridge.model.versions.labels import ROLE as ROLE_LABEL
 from bridge.model.versions.labels import labels_of
 from bridge.model.versions.source import ONE_LIFE, Identity
-from bridge.report.status.table import words_of
+from bridge.report.status.messages import words_of
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import (
     NOW,

@@ -17,7 +17,8 @@ from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
-from bridge.report.status.table import lease_words, unchecked_lines, words_of
+from bridge.report.status.messages import words_of
+from bridge.report.status.table import lease_words, unchecked_lines
 from bridge.report.vault_status.advice import to_do
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.projection import project

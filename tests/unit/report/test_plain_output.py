@@ -16,7 +16,8 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import BLOCKED
 from bridge.report.next_step import step_sentences
-from bridge.report.status.table import detail_lines, print_status
+from bridge.report.status.messages import detail_lines
+from bridge.report.status.table import print_status
 from bridge.report.vault_status.advice import VaultReader
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.projection import project

@@ -9,7 +9,7 @@ import pytest
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
 from bridge.report.remedies import remedy, remedy_of
-from bridge.report.status.table import words_of
+from bridge.report.status.messages import words_of
 from bridge.sources.kinds import KINDS
 
 _LEASE_REASONS = {

@@ -26,7 +26,7 @@ from bridge.operate.requests import Operator
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.policy.kept import kept_rules
 from bridge.report.status.exits import exit_code
-from bridge.report.status.table import words_of
+from bridge.report.status.messages import words_of
 from bridge.report.vault_status.inventory import code_of
 from bridge.report.vault_status.projection import project
 from bridge.sources.database.source import DatabaseRole

@@ -13,8 +13,8 @@ from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.source import BY_HAND
+from bridge.report.status.messages import words_of
 from bridge.report.status.pending import with_who_begins
-from bridge.report.status.table import words_of
 from tests.support.builders import (
     BORN,
     desired_of,

@@ -10,8 +10,9 @@ from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.text.times import timestamp
+from bridge.report.status.messages import words_of
 from bridge.report.status.one_secret import print_one
-from bridge.report.status.table import lease_words, state_of, words_of
+from bridge.report.status.table import lease_words, state_of
 from bridge.report.vault_status.wording import with_cause
 from tests.support.builders import (
     NOW,
