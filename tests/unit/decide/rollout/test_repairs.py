@@ -45,22 +45,23 @@ def secret(name, *services, leased=False):
 class Shop(Bench):
     """``canary`` and ``api`` are on the good db_v2, and the value of db_v1 is revoked."""
 
-    def __init__(self, *, leased=False):
+    def __init__(self, *, leased=False, **settings):
         super().__init__()
         self.swarm.deploy("canary", 1, "rollback")
         self.api = self.swarm.deploy("api", 1, "pause", Order="stop-first")
         self.desired = Desired(
             instance="default",
-            secrets=(secret("db", "canary", "api", leased=leased),),
+            secrets=(replace(secret("db", "canary", "api", leased=leased), **settings),),
             rollout=Rollout(bake=1.0, timeout=20.0, waves=(("canary",),)),
             retain=Retain(5, 0.0),
         )
         self.vault.leases.set_role("db", 1e4, 1e5)
         self.vault.write("db", "p1")
         self.runs()
+        first_values = {self.swarm.value(self.id_of(name)) for name in self.spec}
         self.rotate("p2")
         self.runs()
-        self.swarm.rejected.add(self.swarm.value(self.id_of("db_v1")))
+        self.swarm.rejected |= first_values
 
     def runs(self):
         self.seconds_pass(25, rest=5)
@@ -237,6 +238,39 @@ def test_a_broken_spec_is_repaired_or_its_step_lifts_the_hold(hold, damage):
     shop.swarm.sick.clear()
     shop.follow_the_step()
     assert shop.spec == shop.running == {"db_v3" if hold is newer_is_paused else "db_v2"}
+
+
+ALWAYS_REPAIRED = [hold for hold, causes in TABLE.items() if not any(causes)]
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+@pytest.mark.parametrize("hold", ALWAYS_REPAIRED)
+def test_an_alias_does_not_prevent_a_repair_and_stays_on_the_good_version(hold, damage):
+    shop = Shop(aliases=(("", "db"),))
+    hold(shop)
+    damage(shop)
+    shop.runs()
+    assert shop.spec == shop.running == {"db_v2"}
+    assert shop.swarm.value(shop.id_of("db")) == "p2"
+
+
+@pytest.mark.parametrize("kept", [(), ("db_copy_v1",)])
+@pytest.mark.parametrize("hold", ALWAYS_REPAIRED)
+def test_one_broken_file_of_several_is_repaired(hold, kept):
+    raw = Content(format=Format.RAW, field="password")
+    files = FileFields("main", file="main"), FileFields("db", file="copy")
+    shop = Shop(
+        content=Content(format=Format.FILES, files=(("main", raw), ("copy", raw))),
+        services=(Mapping("canary", files), Mapping("api", files)),
+    )
+    hold(shop)
+    shop.deploy(*kept)
+    shop.swarm.sick.add("api")  # tasks in memory do not miss a file
+    for _ in range(25):
+        shop.seconds_pass(1)
+        if "db_copy_v2" in shop.spec:
+            shop.swarm.sick.clear()
+    assert shop.spec == shop.running == {"db_main_v2", "db_copy_v2"}
 
 
 @pytest.mark.parametrize("damage", DAMAGES)

@@ -10,16 +10,17 @@ import pytest
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.stored.since import Since
 from bridge.model.swarm.service import LATELY
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import GOOD
+from bridge.model.versions.labels import GOOD, SINCE
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.cache import MOST_SECRETS, MOST_SERVICES, RECENT, WHOLE
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.observe.swarm.watcher import SwarmWatch
 from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm
-from tests.support.builders import secret_of
+from tests.support.builders import created, secret_of
 from tests.support.fakes import Clock, FakeSwarm, Json
 
 EVERYTHING = ["services", "tasks", "nodes", "secrets", "config", "services"]
@@ -349,6 +350,20 @@ def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_secon
     scene.clock.now += RECENT
     scene.read()
     assert scene.swarm.asked == expected
+
+
+def test_a_rotation_is_remembered_after_its_former_version_is_pruned(scene: _Scene) -> None:
+    """I16: after a deploy, the previous spec does not show the rotation either."""
+    since = Since(2, created(2), rotated=True).write()
+    second = scene.mirror(2, labels={GOOD: scene.clock.text, SINCE: since})
+    scene.swarm.remove_service(scene.api)
+    scene.swarm.remove_secret(scene.secret)
+    scene.swarm.deploy("worker", 1, "pause", secrets=[reference(second, 2)])
+    scene.deliver_events()
+    scene.watch.look_at_all()
+    scene.clock.now += RECENT
+    scene.read()
+    assert scene.swarm.asked == ONE_SERVICE
 
 
 def test_a_read_before_a_write_shows_changes_whose_events_were_lost(scene: _Scene) -> None:
