@@ -208,8 +208,7 @@ class Operator:
             raise WishRefused(f"version {to} of {name} is not mirrored; there are: {available}")
         if any(m.identity.version == to and m.leased and m.leased.over for m in versions):
             raise WishRefused(
-                f"{Reason.CREDENTIAL_ENDED}:"
-                f" the credential of generation {to} of {name} is no longer valid",
+                f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is no longer valid",
                 hint=f"`vault-bridge rotate {name}` makes a new credential",
             )
         request = self._request(Do.ROLLBACK, why, to=to, secret=secret)

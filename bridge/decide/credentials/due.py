@@ -100,7 +100,8 @@ def _due_by_rules(target: Target, generations: Sequence[Generation], context: Co
         reasons.append((newest.hard_end - lead_time, expiry_reason))
         forced_at = forced_from(newest, context.rollout.timeout)
     if rules.rotate_every is not None:
-        reasons.append((started + rules.rotate_every, f"it was made at {timestamp(started)}"))
+        why = f"`lease.rotate_every`, counted from {timestamp(started)}"
+        reasons.append((started + rules.rotate_every, why))
     if newest.outdated:
         reasons.append((context.now, newest.outdated))
     elif has_former_chain(newest.mirror, target.secret.content, context):

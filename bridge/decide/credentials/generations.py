@@ -265,7 +265,7 @@ def _refused_revocations(decision: Decision, context: Context) -> list[Hold]:
             continue
         backoff = context.memory.backoffs.get(action_key(action))
         if backoff and not backoff.passes:
-            message = f"{action.summary}: {backoff.message}"
+            message = f"the bridge cannot {action.summary}: {backoff.message}"
             hold = Hold(
                 secret=action.secret,
                 reason=Reason.REVOCATION_FAILED,

@@ -494,7 +494,7 @@ def _after_loss(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the replacement of a generation that services cannot use any more."""
-    why = "the one before is not used any more"
+    why = "services cannot use the former credential"
     if request_reason:
         return Reason.ROTATION_ASKED, why
     if context.swarm.gone_services(newest):

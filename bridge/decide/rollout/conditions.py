@@ -158,7 +158,7 @@ def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
     behind = [task for task in live if version.id not in task.secret_ids]
     if not behind:
         return
-    message = f"{len(behind)} of its tasks do not have {version.docker_name} yet"
+    message = f"{version.docker_name} has not reached {len(behind)} of its tasks yet"
     if rollout.updating or all(task.ending for task in behind):
         rollout.report(name, State.ROLLING, Reason.ROLLING, message)
     elif service.update in MOVING:

@@ -155,7 +155,8 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         return ()
     verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
     for swap in action.swaps:
-        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {swap.to_names}")
+        destination = swap.to_names or f"a spec without {swap.secret}"
+        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {destination}")
     return (*write_ahead(rollout), action)
 
 

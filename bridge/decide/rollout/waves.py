@@ -79,7 +79,7 @@ def _hold_jobs(
             if version.id not in trying:
                 trying[version.id] = _server_trying(version, users[version.secret])
             if server := trying[version.id]:
-                why = f"{version.docker_name} has yet to be good for {server}"
+                why = f"{version.docker_name} must first work on {server}"
                 holds.append(binding.held(Reason.WAITING_FOR_WAVE, why, waits=True))
         job.defer(holds)
 
@@ -143,7 +143,7 @@ def _front(
     stuck = [r for r in pending if r.service.id in refused or not _is_advancing(r, name)]
 
     example = (stuck or pending)[0]
-    why = f"{version.docker_name} has yet to be good for {example.service.name}"
+    why = f"{version.docker_name} must first work on {example.service.name}"
     if len(pending) > 1:
         why += f" and {len(pending) - 1} more"
     if stuck:

@@ -228,10 +228,7 @@ def _rollback(
     if rollback_target is None:
         return f"version {request.to} is not mirrored (any more)"
     if rollback_target.id in target.ended:
-        return (
-            f"{Reason.CREDENTIAL_ENDED}: the credential of generation {request.to} is no longer"
-            " valid"
-        )
+        return f"{Reason.CREDENTIAL_ENDED}: the credential of v{request.to} is no longer valid"
     # The command goes by the labels, so the operator may not have known of a recent deletion.
     deletion = target.deletion_of(rollback_target)
     if deletion == Deletion.DESTROYED and request.deletion != Deletion.DESTROYED:

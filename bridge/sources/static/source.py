@@ -110,7 +110,7 @@ class StaticRoles(RoleSet):
         rotated, created = instant(role.rotated), instant(mirror.identity.created)
         # An earlier rotation than the password's own means a stale read, or a restored Vault.
         if rotated < created and not looked:
-            unknown = Unknown(Reason.LOOKING_AGAIN, "it is newer than the latest look at Vault")
+            unknown = Unknown(Reason.LOOKING_AGAIN, "Vault was last read before it was issued")
         elif rotated < created:
             message = f"Vault says that {name} was last rotated before {mirror.docker_name}"
             unknown = Unknown(Reason.VERSION_WENT_BACK, f"{message}: was it restored?")

@@ -132,7 +132,7 @@ def test_stuck_canary_holds_the_others_with_its_reason(since: float, what: str) 
     assert rolls(plan) == []
     assert reasons(plan)["api"] == (HELD if what else WAITS)
     (hold,) = (hold for hold in plan.holds if hold.service == "api")
-    assert "db_v2 has yet to be good for worker" in hold.message
+    assert "db_v2 must first work on worker" in hold.message
     assert what in hold.message
     if what:
         assert "approve db --all-waves" in next_step(plan.conditions[0], cause=hold.reason)
