@@ -150,8 +150,12 @@ class _Prospects:
             return False
         if (name, service.id) in self._swaps:
             return True
-        is_rolling = bool(self._context.swarm.rolling_to(version.instance, service.id))
-        return is_rolling and version.id not in service.secret_ids
+        rolling_to = self._context.swarm.rolling_to(version.instance, service.id)
+        for new in rolling_to:
+            has_failed = new.is_quarantined_for(service.id) and not new.has_a_try_left(service.id)
+            if has_failed and new.id in service.secret_ids:
+                return False  # that update replaces no further task
+        return bool(rolling_to) and version.id not in service.secret_ids
 
     def obstacle(
         self, generation: Generation, lifetime: Lifetime, service: Service | None

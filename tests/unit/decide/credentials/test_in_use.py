@@ -18,8 +18,10 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.snapshot import read_memory, write_memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
+from bridge.model.versions.labels import ENDED, ROLL
 from bridge.report.metrics.definitions import HARD_END, HOLDS, UNMAPPED
 from bridge.report.metrics.states import states
 from bridge.report.status.exits import exit_code
@@ -31,8 +33,10 @@ from tests.support.builders import (
     generation_secret,
     leased,
     leased_world,
+    reference,
     seen,
     service_of,
+    task_of,
 )
 from tests.unit.decide.credentials.test_deadlines import HOUR, on_a, role
 from tests.unit.decide.credentials.test_static import PAIR, configured
@@ -149,3 +153,23 @@ def test_a_static_pair_keeps_its_deadline_during_a_seal(left, alarm):
     memory = remember(configured(), Memory(), world, (), NOW)
     sealed = replace(world, vault=replace(world.vault, paths={PAIR: Unreadable(*SEAL)}))
     assert bool(alarms(decide(configured(), sealed, memory, NOW))) == alarm
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_a_failed_update_takes_no_dead_credential_from_its_tasks(has_failed):
+    """The credential after the failed one awaits an approval."""
+    at = timestamp(NOW - 5)
+    labels = {
+        f"{ROLL}id-api": RollRecord(before=(reference("db_v1").write(),), index=9, at=at).write()
+    }
+    if has_failed:
+        labels[aside_label("id-api")] = Quarantine(By.FAILURE, at, "exit 3").write()
+    secrets = [
+        generation_secret(1, labels={ENDED: at}),
+        generation_secret(2, labels=labels, good=False),
+        generation_secret(3, good=False),
+    ]
+    api, web = service_of("api", "db_v2"), service_of("web", "db_v2")
+    world = leased_world(secrets, [api, web], tasks=[task_of(api, "db_v1"), task_of(web, "db_v2")])
+    plan = decide(replace(CONFIGURED, max_services=1), world, Memory(), NOW)
+    assert [service for service, _ in alarms(plan)] == (["api"] if has_failed else [])
