@@ -166,8 +166,7 @@ def _observe(
         inferred = _plan_without_vault(view, desired, leading, now) if leading or slow else None
     result = _status_result(configuration, inferred, ask_vault=ask_vault, slow=slow)
     leader = holder.host if holder and holder.leads(now) else ""
-    if leader and result.unreachable and not ask_vault:
-        # Only this command may be cut off from Vault. The leader reports an outage of its own.
+    if holder and leader and not ask_vault and _leader_knows_better(holder, result.unreachable):
         plan = inferred or _plan_without_vault(view, desired, holder, now)
         result = _StatusResult(plan, unreachable=result.unreachable)
     vault_problems = leading.seen if leading else {}
@@ -189,6 +188,16 @@ def _observe(
     return _Observation(
         desired=desired, view=view, holder=holder, shown=result, now=now, requests=requests
     )
+
+
+def _leader_knows_better(leader: Holder, vault_error: str) -> bool:
+    """Return whether the leader's view replaces that of a command that Vault did not serve."""
+    from bridge.model.vault.view import EVERYTHING
+
+    if "Vault is sealed" in vault_error:
+        # That is Vault's own answer, and the leader may not have had it yet.
+        return EVERYTHING in leader.seen
+    return bool(vault_error)  # only this command may be cut off
 
 
 def _exit_code(observation: _Observation, name: str) -> Exit:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually
 from tests.support.proxy import Answer, Exchange, Phase
+from tests.support.vault import VaultServer
 
 
 def test_an_update_that_the_engine_refuses_is_shown_by_the_next_status(lab: Lab) -> None:
@@ -107,6 +109,23 @@ def test_a_command_that_cannot_reach_vault_shows_what_the_leader_knows(
     lab.cli("status", "--vault", code=4)
     process.stop()
     lab.cli("status", code=4)
+
+
+def test_a_command_that_finds_vault_sealed_does_not_await_the_leaders_word(
+    lab: Lab, leased_database: Callable[..., LeasedDatabase]
+) -> None:
+    """A second server stands for the time until the leader's next poll."""
+    leased_database(services=())
+    lab.start()
+    eventually(lambda: lab.versions("db"))
+    eventually(lambda: lab.status(code=None)["db"]["state"] == "Synced")
+    lab.config = lab.folder / "elsewhere.yaml"  # the running bridge must not reload it
+    with closing(VaultServer(lab.folder / "sealed")) as sealed:
+        sealed.start()
+        sealed.seal()
+        lab.settings(vault={**lab.vault_settings(), "address": sealed.address})
+        status = lab.status(code=4)["db"]
+    assert (status["state"], status["reason"]) == ("Held", "VaultUnreachable")
 
 
 def test_slow_vault_read_happens_only_on_request(lab: Lab) -> None:
