@@ -166,7 +166,7 @@ def _observe(
         inferred = _plan_without_vault(view, desired, leading, now) if leading or slow else None
     result = _status_result(configuration, inferred, ask_vault=ask_vault, slow=slow)
     leader = holder.host if holder and holder.leads(now) else ""
-    if holder and leader and not ask_vault and _leader_knows_better(holder, result.unreachable):
+    if leader and not ask_vault and _leader_knows_better(holder, result.unreachable):
         plan = inferred or _plan_without_vault(view, desired, holder, now)
         result = _StatusResult(plan, unreachable=result.unreachable)
     vault_problems = leading.seen if leading else {}
@@ -190,13 +190,13 @@ def _observe(
     )
 
 
-def _leader_knows_better(leader: Holder, vault_error: str) -> bool:
+def _leader_knows_better(leader: Holder | None, vault_error: str) -> bool:
     """Return whether the leader's view replaces that of a command that Vault did not serve."""
     from bridge.model.vault.view import EVERYTHING
 
     if "Vault is sealed" in vault_error:
         # That is Vault's own answer, and the leader may not have had it yet.
-        return EVERYTHING in leader.seen
+        return leader is not None and EVERYTHING in leader.seen
     return bool(vault_error)  # only this command may be cut off
 
 
