@@ -105,7 +105,7 @@ def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) 
     assert role in note["message"]
     port = free_port()
     lab.settings(http={"listen": f"127.0.0.1:{port}"})
-    new_token("45s")
+    new_token("24s")
     bridge = lab.start()
     bridge.wait_for("mirrored")
     metric = "\nvault_bridge_credential_expires_timestamp_seconds "
