@@ -15,7 +15,7 @@ from bridge.model.advice.step import (
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
 from bridge.model.cycle.rollout import RolloutStatus
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Family, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
 from bridge.model.swarm.task_history import TaskHistory
@@ -155,7 +155,7 @@ class ServiceRollout:
         """Add a hold, and report it unless that would hide missing tasks or a crash loop."""
         self.holds.append(hold)
         present = self.conditions[hold.secret]
-        is_failing = self.status.lacks_tasks or (self.observed.crashing and not hold.waits)
+        is_failing = self.status.lacks_tasks or self._would_hide_loop(hold)
         if not (is_failing and present.state == State.DEGRADED):
             state = State.ROLLING if hold.waits else State.HELD
             self.report(hold.secret, state, hold.reason, hold.message)
@@ -164,6 +164,15 @@ class ServiceRollout:
             self.report(
                 hold.secret, present.state, hold.reason, f"{present.message}; {hold.message}"
             )
+
+    def _would_hide_loop(self, hold: Hold) -> bool:
+        if hold.waits or not self.observed.crashing:
+            return False
+        if hold.reason.family != Family.BLOCKED:
+            return True
+        # A block tells why tasks do not start, and has the step for that.
+        loop = self.history.failure_loop(self.context.now)
+        return loop is not None and not loop.latest.refused
 
     def defer(self, holds: Iterable[Hold]) -> None:
         """Take the held changes out of ``ready``, and add their holds: the last for each secret."""

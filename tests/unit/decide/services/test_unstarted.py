@@ -124,6 +124,27 @@ def test_task_that_never_started_quarantines_nothing(
     assert "1 of 1 task runs" in condition.message
 
 
+@pytest.mark.parametrize(
+    ("state", "error", "expected"),
+    [
+        ("rejected", NO_IMAGE, (State.HELD, Reason.IMAGE_MISSING)),
+        ("failed", "task: non-zero exit (3)", (State.DEGRADED, Reason.SERVICE_UNHEALTHY)),
+    ],
+)
+def test_block_explains_rejected_tasks_after_its_rollback_and_hides_no_crashes(
+    state, error, expected
+):
+    """With start-first, Swarm may go on restarting the new task beside the one that still runs."""
+    service = service_of("api", "db_v1", update=UpdateState.COMPLETED)
+    running = task_of(service, "db_v1", number=1)
+    failed = [
+        replace(running, id=f"t{ago}", state=state, error=error, seen=NOW - ago)
+        for ago in (2, 1)
+    ]
+    (condition,) = judged(service, [running, *failed], mark(), seconds=1).conditions
+    assert (condition.state, condition.reason) == expected
+
+
 def test_short_wait_for_a_node_is_no_block() -> None:
     """A stopping task may make room a moment later, and so may a node that comes back."""
     plan = judged(API, [OLD, new_task("pending", NO_NODE)], opened("db_v1"), seconds=3)
