@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.model.reasons import Reason
-from tests.model.kinds import JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
+from tests.model.kinds import FORMS, JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
+from tests.model.promises import ids
 from tests.model.runs import EITHER, in_batches, run, run_batch
 from tests.model.test_exits import at_rest, succeeds_within
 from tests.support.fakes import FLAWED, POISON
@@ -141,6 +144,43 @@ def test_a_timer_is_judged_by_the_end_of_a_whole_run(value, every):
     assert succeeds_within(model, 90) == (value == "good"), model.plan.holds
     assert bool(quarantines(model)) == (value == FLAWED)
     assert FLAWED not in {file.value.text for file in model.ledger.aliases()}
+
+
+def updated_as_its_run_ends(monkeypatch, **settings):
+    """Return a model whose timer has ``db_v2`` only in a task that waits for the restart delay."""
+    monkeypatch.setitem(FORMS, "timer", replace(FORMS["timer"], delay=60))
+    model = with_a("timer", KindDeploys, declared=True, replicas=(1, 1, 1), lags=True, **settings)
+    model.swarm.workers["a"] = 600
+    model.seconds_pass(70)
+    former = ids(model.spec_of_a())
+    model.rotate("db", "good")
+    for _ in range(20):
+        model.time_passes(1)
+        if ids(model.spec_of_a()) != former:
+            break
+    model.swarm.workers["a"] = model.form.run
+    model.time_passes(12)
+    (new,) = ids(model.spec_of_a())
+    assert (model.ids["a"], new) not in model.swarm.started
+    return model
+
+
+def test_the_restart_delay_of_a_timer_does_not_count_towards_the_timeout(monkeypatch):
+    model = updated_as_its_run_ends(monkeypatch)
+    for _ in range(70):
+        model.time_passes(1)
+        assert not any(version.blocks or version.asides for version in model.look().mirrors)
+    assert succeeds_within(model, 20), model.plan.conditions
+
+
+def test_a_timer_that_has_only_waited_with_a_version_has_not_baked_on_it(monkeypatch):
+    model = updated_as_its_run_ends(monkeypatch, in_flight=2, waves=(("a",), ("b",)))
+    (new,) = ids(model.spec_of_a())
+    model.deployed()
+    for _ in range(15):
+        model.time_passes(1)
+        if (model.ids["a"], new) not in model.swarm.started:
+            assert new not in ids(model.swarm.service(model.ids["b"])["Spec"])
 
 
 def test_a_server_that_has_exited_with_0_lets_no_alias_take_an_unproven_version():

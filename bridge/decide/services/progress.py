@@ -275,6 +275,8 @@ def _stuck_and_idle(progress: Progress, before: Watch, gap: float) -> tuple[floa
         return before.stuck + gap, before.idle
     if before.stuck:
         return 0.0, 0.0  # tasks can start again, and get the whole timeout
+    if progress.runs.resting and not (progress.lacks_tasks or progress.others):
+        return 0.0, before.idle  # a timer's restart delay may be far longer than the timeout
     return 0.0, before.idle + gap
 
 

@@ -44,8 +44,10 @@ def _advance(trial: Trial, service: Service, version: SecretVersion, context: Co
     if version.id not in service.secret_ids:
         return Trial(earlier=trial.earlier + trial.current, looked=now)
     tasks = context.swarm.tasks_by_service.get(service.id, ())
-    resting = runs_of(service, context).resting  # a timer is healthy during its delay
-    runs = any(version.id in t.secret_ids and (t.running or t.id in resting) for t in tasks)
+    resting = runs_of(service, context).resting
+    # A timer is healthy during the delay after a run, but has shown nothing before its first.
+    healthy = (task for task in tasks if task.running or (task.id in resting and not task.live))
+    runs = any(version.id in task.secret_ids for task in healthy)
     gap = min(max(0.0, now - trial.looked), LONGEST_GAP) if runs else 0.0
     return Trial(earlier=trial.earlier, current=trial.current + gap, looked=now)
 
