@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from bridge.model.advice.step import Command, Setting, Step, Steps, Write
+from bridge.model.advice.step import Command, Setting, Step, Steps, Wait, Write
 from bridge.model.advice.table import (
     CORRECT_PATH,
     RESUME_ALL,
@@ -84,6 +84,9 @@ def _usual_steps(condition: Condition, cause: Reason) -> Steps:
     if cause == Reason.PATH_MISSING and not condition.versions:
         # The path was never seen, so it is more likely mistyped than lost.
         return CORRECT_PATH, Step("write the secret", Write(), when="the path is right")
+    if cause == Reason.WINDOW_CLOSED and condition.reason == Reason.LEASE_ENDING:
+        # The credential may expire before the window opens.
+        return tuple(step for step in USUAL_STEPS[cause] if not isinstance(step.action, Wait))
     return USUAL_STEPS.get(cause, ())
 
 

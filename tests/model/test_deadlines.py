@@ -46,6 +46,7 @@ from bridge.sources.leased.kind import AnyEngine, LeasedSection
 from bridge.sources.pki.kind import Pki, PkiSection
 from bridge.sources.static.source import StaticRoles
 from tests.model.bench import Bench
+from tests.support.fakes import POISON
 from tests.support.fakes.leases import text_of
 
 TTL = 45.0
@@ -81,8 +82,7 @@ class Site(Bench):
         db, *plain = (self._entry(name) for name in ("db", *PATHS))
         db = replace(db, source=SOURCES[kind], lease=LeaseRules(grace=3.0))
         if kind == "pipeline":
-            issued = self.leases.issue(ROLE, custody_meta("default", "db"))
-            self.vault.put("db", {**issued.fields, "id": issued.lease, "accessor": issued.accessor})
+            self.the_pipeline_writes()
             db = replace(db, content=replace(db.content, lease=KvLease("id", "accessor", ROLE)))
         self.desired = Desired(
             instance="default",
@@ -131,6 +131,11 @@ class Site(Bench):
         monkeypatch.setattr(Pki, "revoked_issuer", lambda *_: None)
         if self.kind == "any engine":
             monkeypatch.setattr(self.leases, "issue", lambda _, meta: issue(ROLE, meta))
+
+    def the_pipeline_writes(self, **fields):
+        issued = self.leases.issue(ROLE, custody_meta("default", "db"))
+        ids = {"id": issued.lease, "accessor": issued.accessor}
+        self.vault.put("db", {**issued.fields, **ids, **fields})
 
     def a_second_passes(self):
         self.tick()
@@ -240,6 +245,41 @@ def test_the_credential_works_or_the_alarm_came_in_time_and_stays_on(kind, event
     if not site.logs_in() and (document := site.document()):
         assert code_of(row_of("db", document)) != Exit.DONE
         assert document.complete is None
+
+
+def with_a_successor_out_of_reach(obstacle, monkeypatch):
+    """Return a site whose pipeline has written a second lease, which ``api`` does not get."""
+    site = Site("pipeline", monkeypatch)
+    site.seconds_pass(40)
+    if obstacle == "window":
+        site.close_window(3600)
+    elif obstacle == "approval":
+        site.desired = replace(site.desired, max_services=0)
+    site.the_pipeline_writes(**({"password": POISON} if obstacle == "failure" else {}))
+    site.seconds_pass(15)
+    assert [version.docker_name for version in site.credentials()] == ["db_v1"]
+    return site
+
+
+@pytest.mark.parametrize("ending", ["expires", "is revoked"])
+@pytest.mark.parametrize("obstacle", ["failure", "approval", "window"])
+def test_a_pipelines_successor_that_is_out_of_reach_silences_no_alarm(
+    obstacle, ending, monkeypatch
+):
+    site = with_a_successor_out_of_reach(obstacle, monkeypatch)
+    if ending == "expires":
+        site.seconds_pass(int(site.ends - site.clock() - 2 * NOTICE))
+        assert site.alarm()
+        assert site.document().next_step not in ("", "wait")
+        site.seconds_pass(int(2 * NOTICE))
+    else:
+        site.leases.revoked(site.credentials()[0].leased.lease)
+    site.seconds_pass(25)
+    if obstacle == "window":
+        assert site.logs_in()
+    else:
+        assert "db_v1" in site.alarm()
+        assert exit_code(site.plan) != Exit.DONE
 
 
 @pytest.mark.parametrize("kind", [kind for kind in SOURCES if kind != "any engine"])

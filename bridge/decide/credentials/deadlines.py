@@ -17,6 +17,7 @@ from bridge.decide.decision import Decision
 from bridge.decide.services.files import files_of
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.cycle.actions import CreateSecret, MintGeneration, RollService
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Expiry, Owner, Reason
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
@@ -137,9 +138,16 @@ class _Prospects:
         for hold in decided.holds:
             if hold.waits:
                 self._waiting.add((hold.secret, hold.service))
-            elif hold.reason.expiry == Expiry.STAYS:
+            elif self._lasts_until_expiry(hold):
                 text = f"{hold.reason}: {hold.message}"
                 self._held[hold.secret, hold.service] = Obstacle(text, hold.cause or hold.reason)
+
+    def _lasts_until_expiry(self, hold: Hold) -> bool:
+        secret = self._secrets.get(hold.secret)
+        if secret and secret.content.lease:
+            # A pipeline chooses its leases' TTL, so their expiry must not lift a hold.
+            return hold.reason.expiry != Expiry.APART
+        return hold.reason.expiry == Expiry.STAYS
 
     def is_leaving(self, version: SecretVersion, service: Service | None) -> bool:
         """Return whether an update takes a version from a service, and nothing holds it up."""
@@ -152,8 +160,7 @@ class _Prospects:
             return True
         rolling_to = self._context.swarm.rolling_to(version.instance, service.id)
         for new in rolling_to:
-            has_failed = new.is_quarantined_for(service.id) and not new.has_a_try_left(service.id)
-            if has_failed and new.id in service.secret_ids:
+            if _is_given_up(new, service.id) and new.id in service.secret_ids:
                 return False  # that update replaces no further task
         return bool(rolling_to) and version.id not in service.secret_ids
 
@@ -178,7 +185,7 @@ class _Prospects:
         )
         if obstacle:
             return obstacle
-        return None if self._has_successor(name, holder, generation, lifetime) else NO_SUCCESSOR
+        return None if self._has_successor(name, service, generation, lifetime) else NO_SUCCESSOR
 
     def _name_for(self, version: SecretVersion, service: Service | None) -> str:
         """Return the secret that gives a service the next version; an entry may be renamed."""
@@ -201,14 +208,20 @@ class _Prospects:
         return None
 
     def _has_successor(
-        self, name: str, holder: str, generation: Generation, lifetime: Lifetime
+        self, name: str, service: Service | None, generation: Generation, lifetime: Lifetime
     ) -> bool:
+        holder, service_id = (service.name, service.id) if service else ("", "")
         if name in self._creating or not self._waiting.isdisjoint(((name, ""), (name, holder))):
             return True  # it is being made, or waits for its turn
         if self._secrets[name].leased and not lifetime.is_over:
             return True  # the bridge issues it when it is due
-        others = (g for g in self._generations.get(name, ()) if g is not generation)
-        return any(g.live and g.mirror.order > generation.mirror.order for g in others)
+        live = (g.mirror for g in self._generations.get(name, ()) if g.live)
+        newer = (version for version in live if version.order > generation.mirror.order)
+        return any(not _is_given_up(version, service_id) for version in newer)
+
+
+def _is_given_up(version: SecretVersion, service_id: str) -> bool:
+    return version.is_quarantined_for(service_id) and not version.has_a_try_left(service_id)
 
 
 def _new_names(context: Context) -> dict[tuple[str, str], str]:

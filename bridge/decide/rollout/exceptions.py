@@ -71,7 +71,7 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
     Gate.PAUSE: {**_ROLLBACK, Damage.REMOVED_SECRET: _is_repair},
     Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
     # These say when tasks may restart, and a broken service has none to spare from that.
-    Gate.WINDOW: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    Gate.WINDOW: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.ENDED: _always},
     Gate.SETTLE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
     # These doubt the new version itself, so it is no last resort.
     Gate.APPROVAL: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},

@@ -138,8 +138,7 @@ def test_block_explains_rejected_tasks_after_its_rollback_and_hides_no_crashes(
     service = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     running = task_of(service, "db_v1", number=1)
     failed = [
-        replace(running, id=f"t{ago}", state=state, error=error, seen=NOW - ago)
-        for ago in (2, 1)
+        replace(running, id=f"t{ago}", state=state, error=error, seen=NOW - ago) for ago in (2, 1)
     ]
     (condition,) = judged(service, [running, *failed], mark(), seconds=1).conditions
     assert (condition.state, condition.reason) == expected
