@@ -14,6 +14,7 @@ from bridge.model.versions.labels import ALIAS_OF, GOOD, PREFIX, WOKEN
 from tests.model.promises import Promises, ids
 from tests.model.runs import step
 from tests.support.fakes import Json
+from tests.support.fakes.cluster import ended
 from tests.support.fakes.store import count_of, is_job, replicas_of, secrets_of
 
 LONGEST_ROTATION = 150
@@ -135,10 +136,16 @@ class Stack(Promises):
             super().a_version_is_removed(secret_id)
             return
         for raw in self.swarm.services() if self.alone else ():
-            # Any update, even of a label, would run a job again.
-            previous = None if _would_run_again(raw["Spec"]) else raw.get("PreviousSpec")
+            # Any update, even of a label, would run a job again, or strand a task that has no node.
+            takes_no_update = _would_run_again(raw["Spec"]) or self._waits_for_a_node(raw)
+            previous = None if takes_no_update else raw.get("PreviousSpec")
             named = ids(raw["Spec"]) | ids(previous)
             assert secret_id not in named, f"an alias is removed that {raw['Spec']['Name']} names"
+
+    def _waits_for_a_node(self, raw: Json) -> bool:
+        states = [task["Status"] for task in self.swarm.tasks([raw["ID"]]) if not ended(task)]
+        is_refused = any("no suitable node" in state.get("Err", "") for state in states)
+        return is_refused and all(state["State"] in ("new", "pending") for state in states)
 
     def an_update_is_sent(self, service_id: str, before: Json, after: Json) -> None:
         """I3: the label alone may also change to replace a previous spec that names an alias."""

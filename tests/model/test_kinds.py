@@ -188,3 +188,13 @@ def test_a_server_that_has_exited_with_0_lets_no_alias_take_an_unproven_version(
     model.rotate("db", "good")
     assert succeeds_within(model, 60)
     model.a_server_exits_with_0(seconds=15)  # the model checks each switch
+
+
+def test_a_rollback_to_an_alias_that_was_switched_for_want_of_a_node_is_repaired():
+    model = with_a("timer", KindDeploys, declared=True, in_flight=2, waves=(("b",),))
+    model.a_rotation_that_cannot_be_started("a", times=2)
+    previous = ids(model.swarm.service(model.ids["a"])["PreviousSpec"])
+    assert not previous <= model.swarm.stored_secrets().keys()
+    model.all_can_be_started()
+    model.rolled_back_by_hand("a")
+    assert succeeds_within(model, 120), model.plan.holds
