@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, replace
 
 from bridge.model.advice.words import in_words
@@ -426,6 +427,20 @@ class Kinds(Exiting, Model):
 
 class KindDeploys(KvStack, ExitingInAStack, Kinds):
     """The same with aliases, in a stack whose file never changes."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._seconds_run: Counter[str] = Counter()
+
+    def tick(self) -> None:
+        super().tick()
+        tasks = self.swarm.tasks([self.ids["a"]])
+        running = (task for task in tasks if task["Status"]["State"] == "running")
+        self._seconds_run.update(set().union(*map(held_by, running)))
+
+    def lacks_only_a_run(self, service_id: str, version_id: str) -> bool:
+        is_cut_short = service_id == self.ids["a"] and version_id in self.cut_short
+        return is_cut_short and self._seconds_run[version_id] >= self.desired.rollout.bake
 
     def a_is_deployed(self) -> None:
         self.deployed()

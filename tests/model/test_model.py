@@ -149,7 +149,12 @@ class Model(Claims, Withdrawals):
                 if version.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
                     has_baked = version.id in other.secret_ids and not version.open_record(other.id)
                     rolled = version.rolled(other.id) or observed.rolled(other.id)
-                    assert has_baked or rolled, (service_id, other.name, version)
+                    has_passed = has_baked or rolled or self.lacks_only_a_run(other.id, version.id)
+                    assert has_passed, (service_id, other.name, version)
+
+    def lacks_only_a_run(self, service_id: str, version_id: str) -> bool:
+        """Return whether a worker has baked on a version, but deploys have cut its runs short."""
+        return False
 
     def a_version_is_removed(self, secret_id: str) -> None:
         """The newest version outside quarantine stays for each service, even a removed one."""
