@@ -507,5 +507,14 @@ class LeasedKinds(ExitingInAStack, LeasedDeploys):
         former = self.look().mirrors_of("default", "db")
         self.db_is_rotated()
         self.seconds_pass(LONGEST_ROTATION, rest=30)
+        if any(map(self.is_valid, former)) and self._awaits_its_first_run():
+            self.seconds_pass((self.form.delay or 0) + LONGEST_ROTATION)
         assert not any(map(self.is_valid, former)), f"a rotation does not end: {self.plan.holds}"
         self.no_value_was_logged()
+
+    def _awaits_its_first_run(self) -> bool:
+        """If a run ends during an update, Swarm gives its successor the whole restart delay."""
+        service_id = self.ids["a"]
+        delayed = (t for t in self.swarm.tasks([service_id]) if t["DesiredState"] == "ready")
+        held = {(service_id, secret_id) for task in delayed for secret_id in held_by(task)}
+        return not held <= self.swarm.started
