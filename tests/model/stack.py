@@ -143,7 +143,8 @@ class Stack(Promises):
             assert secret_id not in named, f"an alias is removed that {raw['Spec']['Name']} names"
 
     def _waits_for_a_node(self, raw: Json) -> bool:
-        states = [task["Status"] for task in self.swarm.tasks([raw["ID"]]) if not ended(task)]
+        live = (task for task in self.swarm.tasks([raw["ID"]]) if not ended(task))
+        states = [task["Status"] for task in live if task.get("NodeID") not in self.nodes_down()]
         is_refused = any("no suitable node" in state.get("Err", "") for state in states)
         return is_refused and all(state["State"] in ("new", "pending") for state in states)
 
