@@ -87,7 +87,7 @@ def _unmasked_marks(target: Target, context: Context) -> Iterator[Annotate]:
     for version in target.own:
         secret = context.swarm.secret_by_id.get(version.id)
         if secret and masked_marks(secret.labels):
-            why = "a label quoted content, and is masked now"
+            why = "a label quoted part of a value, which is now masked"
             yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why)
 
 

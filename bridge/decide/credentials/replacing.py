@@ -125,7 +125,7 @@ def _decide(target: Target, generations: Sequence[Generation], context: Context)
     if pause and not generations:
         return None  # services still have a former source's version, and report on that
     if not generations:
-        return Reason.NEW_GENERATION, "there is none yet"
+        return Reason.NEW_GENERATION, "the secret has no credential yet"
     due = due_of(target, generations, context)
     live = [g for g in generations if _may_be_used(g)]
     if pause:

@@ -329,7 +329,7 @@ def records_over(
             if is_repair or _needs_record(rollout.service, version, target):
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):
-            why = "rolls to it that will not go on are forgotten"
+            why = "the records of its abandoned rollouts are removed"
             yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
@@ -354,7 +354,7 @@ def blocks_over(target: Target, rollouts: Sequence[ServiceRollout]) -> Iterator[
         needed = {r.service.id for r in rollouts if _needs_block(r.service, version, target)}
         obsolete = version.blocks.keys() - needed
         if drop := frozenset(BLOCKED + service_id for service_id in obsolete):
-            why = "blocked rolls to it that are over are forgotten"
+            why = "the records of its former blocked rollouts are removed"
             yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 

@@ -303,7 +303,9 @@ def _describe_changes(files: Files) -> tuple[str, ...]:
                     f"{prefix}{difference}" for difference in _differences(ref, edit.file)
                 )
     if several:  # a service's first and only file is no difference
-        changes |= dict.fromkeys(f"add the target {file.target}" for file in files.adds)
+        for added in files.adds:
+            target = f"target {added.target}" if added.target else "default target"
+            changes[f"add the {target}"] = None
     for ref in references:
         if ref.target in files.drops:
             changes[f"take the target {ref.target} away"] = None

@@ -158,7 +158,7 @@ def date_notes(targets: Iterable[Target], world: World) -> Iterator[Annotate]:
         for version in target.own:
             version_dates = dates[version.id]
             if _needs_label(version_dates, version):
-                why = f"its content is of {timestamp(moment(version_dates.created))}"
+                why = f"its content last changed at {timestamp(moment(version_dates.created))}"
                 put = {CONTENT: version_dates.write()}
                 yield Annotate.on(version, reason=Reason.CONTENT_DATED, why=why, put=put)
 

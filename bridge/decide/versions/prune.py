@@ -84,7 +84,7 @@ def prune(target: Target, swarm: SwarmView, retain: Retain, now: float) -> Pruni
         if version.id not in destroyed and removable_at > now:
             wake.append(removable_at)
             continue
-        why = f"unused, and {retain.versions} newer versions are kept"
+        why = f"unused, and beyond `retain.versions` ({retain.versions})"
         if version.id in destroyed:
             cause = (
                 "its credential is no longer valid"

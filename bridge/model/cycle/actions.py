@@ -153,6 +153,14 @@ class Tend(StrEnum):
     REVOKE_CERTIFICATE = "revoke the certificate"
 
 
+_IN_VAULTS_TERMS = {
+    Tend.MAKE_PERMANENT: "extend the token that owns the lease",
+    Tend.RENEW_CUSTODY: "renew the token that owns the lease",
+    Tend.RETIRE: "retire the credential",
+    Tend.RELEASE: "revoke the token that owned the lease",
+}
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class TendGeneration:
     """Renew, retire or revoke the credential of a generation.
@@ -184,7 +192,7 @@ class TendGeneration:
     @property
     def summary(self) -> str:
         """One line that describes the action."""
-        return f"{self.step} of {self.docker_name}"
+        return f"{_IN_VAULTS_TERMS.get(self.step, self.step)} of {self.docker_name}"
 
 
 _TRANSITIONS = {
@@ -365,7 +373,7 @@ class WakeUpdater:
     @property
     def summary(self) -> str:
         """One line that describes the action."""
-        return f"wake the update of service {self.service_name}"
+        return f"resume the update of service {self.service_name}"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

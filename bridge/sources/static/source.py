@@ -133,7 +133,7 @@ class StaticRoles(RoleSet):
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Describe a password that became invalid without the bridge rotating its role."""
         role = leased.role if leased else ""
-        return f"Vault has rotated the static role {role}, so {docker_name} is over"
+        return f"Vault has rotated the static role {role}, so {docker_name} is no longer valid"
 
     @property
     def is_renewed_by_vault(self) -> bool:

@@ -153,8 +153,9 @@ def test_a_first_reference_that_failed_is_taken_away() -> None:
     service = paused("api", "db_v1")
     labels = {**rolled("api"), **quarantine(By.FAILURE, "api")}
     world = world_of(document(1), [secret_of(1, labels=labels)], [service])
-    roll = rolls(plan_of(desired_of("api"), world))["api"]
-    assert secrets_after(service, roll) == []
+    plan = plan_of(desired_of("api"), world)
+    assert secrets_after(service, rolls(plan)["api"]) == []
+    assert plan.conditions[0].services[0].message == "it is being rolled back to a spec without db"
 
 
 def test_service_without_a_rollback_target_is_held() -> None:
