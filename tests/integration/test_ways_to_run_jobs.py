@@ -202,9 +202,14 @@ def test_a_failing_job_is_reported_although_no_version_is_good(lab):
     assert "awaits the next run" in " ".join(output.split())
     site.force("report", "--replicas", "1")
     eventually(lambda: lab.status(code=None)["key"]["state"] == "Degraded")
-    assert "write a corrected value" in lab.status(code=Exit.HELD)["key"]["to_do"]
+    assert "write a corrected value" in site.to_do()
+    # `status` may see the failure before the bridge does, so the exit code follows the rollback.
+    eventually(lambda: lab.swarm.references(site.name("report")) == {"key": lab.name("key")})
+    assert "write a corrected value" in lab.status(code=Exit.ROLL_FAILED)["key"]["to_do"]
 
     site.write("two")
-    eventually(lambda: site.is_at_zero("report"))
+    lab.vault.write(lab.mount, "trigger", by="test")  # the next poll is five minutes away
+    eventually(lambda: lab.swarm.references(site.name("report")) == {"key": lab.name("key_v3")})
+    assert site.is_at_zero("report")
     site.runs_with("two", "report", lambda: site.force("report", "--replicas", "1"))
     wait(lab, *UNUSED)
