@@ -151,6 +151,10 @@ class _Server(uvicorn.Server):
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._slots.abort_all()
+        # asyncio leaks a connection that it has accepted, and not yet set up, when a server closes.
+        for listener in sockets or ():
+            asyncio.get_running_loop().remove_reader(listener)
+        await asyncio.sleep(0)
         await super().shutdown(sockets)
 
 
