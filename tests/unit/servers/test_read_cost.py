@@ -5,10 +5,8 @@ Bytecode instructions are counted, so that neither the machine nor its load matt
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 from pathlib import Path
-from unittest import mock
 
 import hvac
 
@@ -19,20 +17,18 @@ from bridge.sources.kv.source import KvPath
 from tests.bench.stubs import MOUNT, VaultStub, path_of
 from tests.unit.test_growth import instructions
 
-MOST = 0.5
-"""Limit for the cost of a read, relative to hvac's; letting hvac build each request gives 0.61."""
-
-ENVIRONMENT = {f"VARIABLE_{number}": "x" for number in range(45)}
-"""hvac searches the environment for proxies at each request, unless ``no_proxy`` names the host."""
+MOST = 0.95
+"""Limit for the cost of a read, relative to hvac's; letting hvac build each request gives 1.17."""
 
 
-@mock.patch.dict(os.environ, ENVIRONMENT, clear=True)
 def test_a_read_costs_less_than_one_of_hvac(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("t")
     with closing(VaultStub(1)) as stub:
         path = path_of(0)
         settings = VaultSettings(address=stub.address, auth=TokenFile(str(tmp_path / "token")))
         client = hvac.Client(url=stub.address, token="t")
+        # The cost of hvac's search for proxies depends on the environment and on Python's version.
+        client.session.trust_env = False
         with closing(Vault(settings).beside(Cancellation().in_place())) as vault:
 
             def ours() -> object:
