@@ -431,9 +431,8 @@ def test_later_changes(site):
     site.open_page()
 
     before = site.bridges()
-    site.manager.edit(
-        "bridge.yml", "    environment:\n", "    command: [nonsense]\n    environment:\n"
-    )
+    user = '    user: "65532:65532"'  # the bridge's; the guard has another
+    site.manager.edit("bridge.yml", user, f"    command: [nonsense]\n{user}")
     assert "Swarm rolled it back" in site.sh("vault-bridge deploy", 5)
     assert site.bridges() == before
 
