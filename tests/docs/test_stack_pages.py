@@ -307,7 +307,10 @@ class Site:
         script = script_of(STACK, "Trust a new CA for Vault")
         edit, deploy, _ = script.partition("vault-bridge deploy")
         self.sh(edit)
-        assert _NOT_DEPLOYED in self.sh("vault-bridge list")
+        # The bridge cannot reach Vault until the deploy, so its heartbeat may have run out.
+        output = self.sh('vault-bridge list && echo "exit 0" || echo "exit $?"')
+        assert _NOT_DEPLOYED in output
+        assert output.endswith("exit 4\n" if "default is absent" in output else "exit 0\n")
         self.sh(deploy)
         self.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
         assert self.file("db_password") == "third"
