@@ -236,6 +236,7 @@ class Judge:
         before = start["Spec"]["Labels"] if start else {}
         assert others == {k: v for k, v in before.items() if not k.startswith(PREFIX)}
         assert spec["Name"] == start["Spec"]["Name"] if start else re.fullmatch(MAY_CREATE, name)
+        assert name == "fixed" or f"{PREFIX}alias_of" not in spec["Labels"]
         secret = "db" if name == "fixed" else re.sub(r"_v\d.*", "", name)
         assert self._swarm.labels(secret).items() <= spec["Labels"].items()
         for label, text in spec["Labels"].items():

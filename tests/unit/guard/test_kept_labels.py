@@ -15,7 +15,7 @@ from bridge.model.stored.alias import alias_labels, write_others
 from bridge.model.stored.copies import Copy, removed_versions, write_copy
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.versions.labels import ACCESSOR, COPY, INSTANCE, LEASE, OTHERS
-from tests.support.builders import desired_of, generation_secret, leased_world, secret_of
+from tests.support.builders import desired_of, generation_secret, leased_world, secret_of, wanted
 
 TEAMS = {"io.portainer.accesscontrol.teams": "shop"}
 EVERYBODY = {"io.portainer.accesscontrol.public": "true"}
@@ -36,6 +36,19 @@ def test_labels_of_others_are_shown_only_on_the_instances_own_aliases():
         ({**secret_of(1).labels, **TEAMS}, "default"),
     ):
         assert "shop" not in json.dumps(_shown(labels, instance))
+
+
+@pytest.mark.parametrize("labels", [{}, secret_of(1).labels], ids=["hand-made", "own"])
+def test_only_the_configured_name_becomes_an_alias_and_so_shows_its_labels(labels):
+    rules = Rules(desired_of(secrets=[replace(wanted("db"), aliases=(("", "db"),))]), 10)
+    rules.check_labels(DockerSecret("id", "db", 0.0, labels | TEAMS), labels | OWN)
+    with pytest.raises(Refused, match="db_v1 is no alias"):
+        rules.check_labels(DockerSecret("id", "db_v1", 0.0, labels | TEAMS), labels | OWN)
+
+
+def test_an_alias_that_is_no_longer_configured_still_takes_labels():
+    rules = Rules(desired_of(), 10)
+    assert rules.check_labels(ALIAS, alias_labels("default", "db", "", "id-db_v2")) is None
 
 
 def test_a_lease_in_another_instances_copy_is_hidden_and_still_recognised():
