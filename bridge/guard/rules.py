@@ -138,8 +138,7 @@ class Rules:
             raise Refused(Rule.NAME, f"{adopter} is no configured secret")
         if adopts and not self.may_adopt(adopter, present):
             raise self._not_adoptable(present)
-        if ALIAS_OF in wanted and ALIAS_OF not in present.labels:
-            self._check_alias_name(adopter, present)
+        self._check_new_alias(present, wanted)
         if name is None:
             return
         if not wanted and was_adopted and name not in self._listed:
@@ -148,9 +147,12 @@ class Rules:
             if wanted.get(label) != present.labels.get(label):
                 raise Refused(Rule.LABELS, f"the label {label} of {present.name} is fixed")
 
-    def _check_alias_name(self, name: str | None, present: DockerSecret) -> None:
+    def _check_new_alias(self, present: DockerSecret, wanted: Labels) -> None:
         """Let no other Docker secret pass for an alias, of which the guard shows all labels."""
-        aliases = {alias for secret in self.configured(name) for _, alias in secret.aliases}
+        if ALIAS_OF in present.labels or ALIAS_OF not in wanted:
+            return
+        entries = self.configured(secret_of(wanted, self.instance))
+        aliases = {alias for secret in entries for _, alias in secret.aliases}
         if present.name not in aliases:
             raise Refused(Rule.NAME, f"{present.name} is no alias of a configured secret")
 
