@@ -252,4 +252,6 @@ def _with_alarm(condition: Condition, alarm: Hold) -> Condition:
         condition = replace(condition, cause=alarm.cause)
     elif condition.state == State.DEGRADED:
         return condition
-    return replace(condition, state=State.HELD, reason=alarm.reason, message=alarm.message)
+    # `LeaseVanished` says more than the alarm, and is the documented reason for a pipeline's lease.
+    reason = Reason.LEASE_VANISHED if alarm.cause == Reason.LEASE_VANISHED else alarm.reason
+    return replace(condition, state=State.HELD, reason=reason, message=alarm.message)

@@ -122,6 +122,13 @@ def test_alarm_asks_for_a_new_version_before_the_lease_expires() -> None:
     assert any("secret/apps/db needs another" in hold.message for hold in late.holds)
 
 
+def test_a_revoked_lease_in_use_keeps_its_reason_and_raises_the_alarm() -> None:
+    plan = planned(GONE, SEEN_GONE_BEFORE, on="db_v2")
+    (condition,) = plan.conditions
+    assert (condition.reason, condition.lost) == (Reason.LEASE_VANISHED, True)
+    assert Reason.LEASE_ENDING in held(plan)
+
+
 def test_the_next_version_is_mirrored_whatever_became_of_the_former_one() -> None:
     plan = planned(GONE, SEEN_GONE_BEFORE, on="db_v2", current=3)
     assert [create.identity.version for create in actions_of(plan, CreateSecret)] == [3]
