@@ -90,7 +90,7 @@ def test_events_arrive_over_ssh(connect: Connect, lab: Lab) -> None:
 
     def listen() -> None:
         for event in connect().events():
-            if event:
+            if event.get("Type") == "secret":  # the node may report a change at any time
                 received.append(event["Actor"]["Attributes"]["name"])
                 return
 
