@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from math import ceil
 
 from rich.filesize import decimal
 
 from bridge.model.configuration.settings import Settings
 from bridge.model.text.times import duration_text
 from bridge.observe.vault import requests, trigger
-from bridge.observe.vault.pace import Pace, Part
+from bridge.observe.vault.pace import Load, Pace, Part, pace_of
+from bridge.observe.vault.schedule import LONGEST_PERIOD
 from bridge.report.vault_status.documents import INTERVAL
 
 AUDIT_BYTES = (4_000, 9_500)
 """Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
 
 _DAY = 86400
+
+_WORTH_NAMING = 0.1
+"""The least share of the requests that a setting must save."""
 
 
 def parts_at_rest(pace: Pace, settings: Settings) -> list[Part]:
@@ -36,6 +42,29 @@ def describe_load(parts: Sequence[Part]) -> str:
     low, high = (decimal(total * size) for size in AUDIT_BYTES)
     terms = " + ".join(map(_describe_part, parts))
     return f"at rest {total:,} requests and about {low} to {high} of audit log a day: {terms}"
+
+
+def describe_saving(load: Load, settings: Settings) -> str | None:
+    """Return a setting that lowers the load, and by how much; None if none is worth it."""
+    pace = pace_of(load, settings)
+    longer = max(LONGEST_PERIOD, float(ceil(2 * pace.longest)))
+    price = ""
+    if load.lookups or load.urgent or load.pairs:
+        price = ", but a credential that is revoked or rotated in Vault is noticed that late"
+    candidates = (
+        ("poll.at_rest", replace(settings, poll_at_rest=longer), ""),
+        ("poll.interval", replace(settings, poll_interval=longer), price),
+    )
+    for key, changed, caveat in candidates:
+        saved = 1 - _rate(load, changed) / _rate(load, settings)
+        if saved >= _WORTH_NAMING:
+            return f"`{key}: {duration_text(longer)}` saves {100 * saved:.0f} %{caveat}"
+    return None
+
+
+def _rate(load: Load, settings: Settings) -> float:
+    parts = parts_at_rest(pace_of(load, settings), settings)
+    return sum(part.requests / part.period for part in parts)
 
 
 def _daily(part: Part) -> int:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.check.estimate import AUDIT_BYTES as AUDIT_BYTES  # noqa: PLC0414 - released here
-from bridge.check.estimate import describe_load, parts_at_rest
+from bridge.check.estimate import describe_load, describe_saving, parts_at_rest
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
@@ -110,8 +110,9 @@ def check_period(
     daily = describe_load(parts_at_rest(pace, settings))
     message = _describe_period(paths, load, pace.longest)
     if interval is None or pace.period <= interval:
-        key = "poll.at_rest" if interval is None and load.in_kv else POLLING
-        yield Finding(Level.OK, POLLING, f"{message}; {daily}; a longer `{key}` lowers it")
+        if saving := describe_saving(load, settings):
+            daily += f"; {saving}"
+        yield Finding(Level.OK, POLLING, f"{message}; {daily}")
         return
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
     message += f", and not every {duration_text(interval)}: {allowed}; raise it, or the interval"

@@ -301,9 +301,9 @@ class Poll(Model):
     has changed.
     """
     at_rest: Interval = 1.0
-    """With `interval: auto`, the shortest time between two checks of a KV path or tree that has not
-    just changed. A write to it is noticed up to this much later. Roles, leases, `trigger` and
-    `vault.requests` keep their pace. `init` writes `30s`.
+    """With `interval: auto`, the shortest time between two checks of a KV path, a tree or the
+    definition of a role that has not just changed. A write to it is noticed up to this much later.
+    Static roles, leases, `trigger` and `vault.requests` keep their pace. `init` writes `30s`.
     """
     trigger: Trigger | None = None
     """A path that the bridge reads every second. A write to it starts a poll of the paths listed in

@@ -217,7 +217,7 @@ def _poll_lines(answers: Answers) -> Iterator[str]:
     yield "poll:"
     yield "  at_rest: 30s              # a write to a KV path is noticed up to this much later;"
     yield "                            # the default of 1s costs 350 MB of audit log a day or more"
-    yield "  # interval: auto          # a duration replaces at_rest, and slows roles and leases"
+    yield "  # interval: auto          # a duration replaces at_rest, and slows lease lookups too"
     yield f"  # trigger: {trigger}   # off by default; a write to this path starts a poll"
 
 

@@ -1,6 +1,6 @@
 """Measures what the installation of ``init`` costs at rest, and how late it notices a write.
 
-Three installations rest side by side, each behind its own guard. Vault's audit log counts their
+Four installations rest side by side, each behind its own guard. Vault's audit log counts their
 requests. Each path has its own folder, so that OpenBao reads path by path as Vault does.
 """
 
@@ -16,7 +16,9 @@ from bridge.guard.write_log import SUMMARY_PERIOD
 from tests.bench.figures import Figure, print_table
 from tests.bench.installation import Installation, cpu_seconds
 from tests.support.audit_log import AuditedVault
+from tests.support.database import Database
 from tests.support.lab import Lab
+from tests.support.postgres import Postgres
 from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import PrivateSwarm
 
@@ -26,9 +28,11 @@ _DAY = 86400
 
 
 class _Site:
-    """A running installation with some KV paths."""
+    """A running installation with some KV paths, and with a dynamic role if it has a database."""
 
-    def __init__(self, stack: ExitStack, lab: Lab, paths: int, *, at_rest: bool) -> None:
+    def __init__(
+        self, stack: ExitStack, lab: Lab, paths: int, *, at_rest: bool, postgres: Postgres | None
+    ) -> None:
         self._lab = lab
         self._paths = {lab.name(f"s{number}"): f"s{number}/db" for number in range(paths)}
         for path in self._paths.values():
@@ -38,12 +42,20 @@ class _Site:
         if not at_rest:
             with installation.editing() as document:
                 del document["poll"]
+        if postgres:
+            database = stack.enter_context(closing(Database(lab.vault, postgres, lab.prefix)))
+            database.role("shop", default_ttl="168h", max_ttl="720h")
+            role = {"mount": database.mount, "role": "shop"}
+            with installation.editing() as document:
+                document["secrets"][lab.name("dsn")] = {"database": role, "format": "json"}
         installation.grant()
         (daily,) = re.findall(r"at rest ([\d,]+) requests", installation.run("check", "--json"))
         self.estimate = int(daily.replace(",", "")) * 60 / _DAY
         self.guard = installation.start_guard()
         self.bridge = installation.start("run")
         eventually(lambda: self._paths.keys() <= lab.swarm.secret_names())
+        if postgres:
+            eventually(lambda: lab.name("dsn_v1") in lab.swarm.secret_names())
 
     def requests(self, vault: AuditedVault, since: float, until: float) -> int:
         """Count the requests whose token has this installation's policy."""
@@ -67,7 +79,7 @@ class _Site:
 
 
 def _measure(
-    vault: AuditedVault, one: _Site, ten: _Site, control: _Site, minutes: int
+    vault: AuditedVault, one: _Site, ten: _Site, control: _Site, role: _Site, *, minutes: int
 ) -> Iterator[Figure]:
     time.sleep(_SETTLING)
     since = time.time()
@@ -77,7 +89,8 @@ def _measure(
     cpu = {site: cpu_seconds(site.bridge) - before for site, before in cpu_before.items()}
     logged = one.guard.log.stat().st_size - log_before
 
-    for site, subject, limit in ((one, "one path", 5), (ten, "ten paths", 25)):
+    rows = ((one, "one path", 5), (ten, "ten paths", 25), (role, "one path and a role", 25))
+    for site, subject, limit in rows:
         counted = site.requests(vault, since, since + 60 * minutes) / minutes
         assert counted, "the audit log does not show the bridge"
         yield Figure(what=f"requests at rest, {subject}", ours=counted, unit="/min", limit=limit)
@@ -112,14 +125,18 @@ def all_figures(minutes: int = MINUTES) -> Iterator[Figure]:
         swarm = stack.enter_context(closing(PrivateSwarm(folder / "swarm")))
         vault = stack.enter_context(closing(AuditedVault(folder / "vault")))
         vault.start()
+        server = stack.enter_context(closing(Postgres(folder / "postgres")))
+        server.start()
 
-        def start(name: str, paths: int, *, at_rest: bool = True) -> _Site:
+        def start(
+            name: str, paths: int, *, at_rest: bool = True, postgres: Postgres | None = None
+        ) -> _Site:
             (folder / name).mkdir()
             lab = stack.enter_context(closing(Lab(folder / name, swarm, vault)))
-            return _Site(stack, lab, paths, at_rest=at_rest)
+            return _Site(stack, lab, paths, at_rest=at_rest, postgres=postgres)
 
         sites = start("one", 1), start("ten", 10), start("control", 10, at_rest=False)
-        yield from _measure(vault, *sites, minutes)
+        yield from _measure(vault, *sites, start("role", 1, postgres=server), minutes=minutes)
 
 
 def main() -> None:

@@ -45,6 +45,19 @@ def test_wait_names_the_next_read_and_a_request_does_not_wait_for_it(lab):
     eventually(lambda: 2 in lab.versions("db"))
 
 
+def test_a_revoked_lease_is_replaced_while_its_role_rests(lab, database):
+    database.role("app", default_ttl="1h", max_ttl="2h")
+    lab.leased("db", {}, {"mount": database.mount, "role": "app"})
+    lab.settings(poll={"at_rest": "1000d"})
+    grant(lab, status={"mount": lab.mount})
+    bridge = lab.start()
+    eventually(lambda: 1 in lab.versions("db"))
+
+    database.revoke(*database.leases("app"))
+    eventually(lambda: 2 in lab.versions("db"))
+    assert bridge.stop() == 0
+
+
 def test_the_guard_logs_changes_of_leader_and_counts_renewals(lab):
     guard = lab.behind_guard()
     lab.write_config()
@@ -101,6 +114,7 @@ _PART_BY_PATH = {
     "/trigger": "`poll.trigger`",
     "/metadata/": "KV paths",
     "static-roles/a": "single static roles",
+    "static-roles/[bc]": "pairs of static roles",
     "lookup|pki/cert/": "leases and certificates",
     "": "roles",
 }

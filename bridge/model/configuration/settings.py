@@ -278,7 +278,7 @@ class Settings:
         audit: None if no evidence is kept.
         notify: The receivers of notifications.
         poll_interval: Seconds between two requests for one path of Vault; None for ``auto``.
-        poll_at_rest: Under ``auto``, the fewest such seconds for a KV path without a recent change.
+        poll_at_rest: Under ``auto``, the fewest such seconds for a KV path or role at rest.
     """
 
     vault: VaultSettings

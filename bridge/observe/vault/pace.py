@@ -4,7 +4,8 @@ Vault writes each request to its audit log, so ``poll.interval: auto`` aims at `
 reads of an idle bridge, but reads each path at least every ``LONGEST_PERIOD``. Logins fail from the
 moment a lease is revoked or a single static role is rotated, so these have priority.
 
-``poll.at_rest`` then slows the reads of KV alone. The requests that it saves go to nothing else.
+``poll.at_rest`` then slows the reads of KV, and of the definitions of roles and mounts.
+The requests that it saves go to nothing else.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from bridge.observe.vault.schedule import (
     SHORTEST_PERIOD,
     is_in_kv,
     list_pause,
+    may_rest,
     watch_period,
     with_lists,
 )
@@ -57,6 +59,7 @@ class Load:
         lists: One for each subfolder of a tree.
         lookups: For leases and their custody tokens.
         roles: The units that are any other roles.
+        pairs: Those of ``roles`` that are pairs of static roles.
         certificates: Each takes one look-up less, having no custody token, and its role takes one
             request more, for the issuer's revocation. The periods ignore that.
     """
@@ -67,6 +70,7 @@ class Load:
     lists: int = 0
     lookups: int = 0
     roles: int = field(default=0, kw_only=True)
+    pairs: int = field(default=0, kw_only=True)
     certificates: int = field(default=0, kw_only=True)
 
     @property
@@ -82,7 +86,8 @@ class Load:
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
         extra += sum(s.leased and s.ending != Ending.ROTATION for s in sources)
         roles = sum(not is_in_kv(unit) for unit in units) - urgent
-        return cls(len(units), urgent, extra, lists, lookups, roles=roles)
+        pairs = sum(not may_rest(unit) for unit in units) - urgent
+        return cls(len(units), urgent, extra, lists, lookups, roles=roles, pairs=pairs)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +107,7 @@ class Pace:
         period: The period of everything that has none of its own.
         brisk: The period if the audit log were no concern; retries and hold-backs scale with it.
         rps: The resulting requests per second.
-        longest: The period of KV paths; ``period`` if there are none.
+        longest: The period of KV paths and role definitions; ``period`` if there are none.
         parts: The requests that make up ``rps``.
     """
 
@@ -135,13 +140,16 @@ def pace_of(load: Load, settings: Settings) -> Pace:
         spare_rps = QUIET_RPS - load.urgent / urgent - load.lookups / lookups
         others = (plain + load.lists) / spare_rps if spare_rps > 0 else LONGEST_PERIOD
         period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
-    longest = max(period, period_at_rest(settings)) if load.in_kv else period
+    of_pairs = 2 * load.pairs
+    definitions = load.roles + load.extra + load.certificates - of_pairs
+    longest = max(period, period_at_rest(settings)) if load.in_kv or definitions else period
     lists = max(longest, list_pause(load.lists, load.units, period, max_rps))
     all_lookups = max(lookups, load.lookups / (max_rps * LOOKUPS))
     parts = (
         Part("KV paths", load.in_kv, longest),
         Part("subfolders of trees", load.lists, lists),
-        Part("roles", load.roles + load.extra + load.certificates, period),
+        Part("roles", definitions, longest),
+        Part("pairs of static roles", of_pairs, period),
         Part("single static roles", load.urgent, urgent),
         Part("leases and certificates", load.lookups - load.certificates, all_lookups),
     )

@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from bridge.model.backoff import backoff_delay
 from bridge.model.vault.folder import Unit
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Ending, Source
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
@@ -34,7 +34,7 @@ class VaultSchedule:
             at the same moments.
         brisk: A shorter period for the backoff during an outage, and for the gap after an
             unscheduled read.
-        at_rest: A longer period for the units in KV.
+        at_rest: A longer period for all units but static roles.
 
     Attributes:
         away: Whether Vault as a whole is unavailable.
@@ -68,7 +68,7 @@ class VaultSchedule:
 
     def period_of(self, unit: Unit) -> float:
         """Return the seconds between two requests for this unit, without errors."""
-        return max(self._period, self._at_rest) if is_in_kv(unit) else self._period
+        return max(self._period, self._at_rest) if may_rest(unit) else self._period
 
     @property
     def count(self) -> int:
@@ -232,6 +232,11 @@ class VaultSchedule:
 def is_in_kv(unit: Unit) -> bool:
     """Return whether a unit is a KV path, a folder of them or a tree, as opposed to a role."""
     return not unit.sources[0].leased
+
+
+def may_rest(unit: Unit) -> bool:
+    """Return whether ``at_rest`` slows a unit. Only its poll shows a static role's rotation."""
+    return is_in_kv(unit) or unit.sources[0].ending != Ending.ROTATION
 
 
 def watch_period(interval: float | None, units: int, max_rps: float) -> float:

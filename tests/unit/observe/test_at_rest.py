@@ -1,4 +1,4 @@
-"""``poll.at_rest`` slows the KV paths that have not changed, and nothing else."""
+"""``poll.at_rest`` slows unchanged KV paths and role definitions, and nothing else."""
 
 from __future__ import annotations
 
@@ -50,13 +50,40 @@ def test_a_restore_is_seen_on_all_paths_at_once():
     assert set(reads) == set(polled.paths)
 
 
-def test_roles_and_leases_keep_their_pace():
+def test_static_roles_and_leases_keep_their_pace():
     load = Load.of(UNITS, lookups=2)
     usual = pace_of(load, _settings())
     slowed = pace_of(load, _settings(at_rest=30))
-    assert [part.subject for part in slowed.parts if part not in usual.parts] == ["KV paths"]
+    changed = [part.subject for part in slowed.parts if part not in usual.parts]
+    assert changed == ["KV paths", "roles"]
     schedule = VaultSchedule(UNITS, 5, 0, at_rest=30)
-    assert [schedule.period_of(unit) for unit in UNITS] == [30, 30, 5, 5, 5]
+    assert [schedule.period_of(unit) for unit in UNITS] == [30, 30, 30, 5, 5]
+
+
+@pytest.mark.parametrize(
+    ("sources", "lookups", "interval", "at_rest", "advice"),
+    [
+        ([PATH], 0, None, 1, "`poll.at_rest: 30s` saves 97 %"),
+        ([ROLE], 2, None, 1, "`poll.at_rest: 30s`"),
+        ([PATH, ROLE], 2, None, 30, "`poll.at_rest: 1m` saves 17 %"),
+        ([PATH, ROLE], 2, None, 300, "`poll.interval: 10m`"),
+        ([PATH, ROLES[1]], 0, None, 30, "`poll.interval: 1m`"),
+        ([PATH, ROLES[2]], 0, None, 30, "`poll.interval: 1m`"),
+        ([PATH], 0, 30, 1, "`poll.interval: 1m` saves 50 %"),
+    ],
+)
+def test_check_names_a_setting_that_helps(sources, lookups, interval, at_rest, advice):
+    load = Load.of([Unit((source,)) for source in sources], lookups=lookups)
+    settings = replace(_settings(at_rest=at_rest), poll_interval=interval)
+    (finding,) = check_period(len(sources), load.units, settings, load)
+    assert advice in finding.message
+
+
+def test_check_names_no_setting_if_none_helps():
+    settings = _settings(at_rest=600)
+    settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
+    (finding,) = check_period(1, 1, settings)
+    assert "`poll." not in finding.message
 
 
 def test_the_estimate_is_the_sum_of_its_named_parts():
