@@ -154,10 +154,10 @@ def _decide_successor(
     """
     newest = generations[0].mirror
     request_reason = _request_reason(newest, context.swarm)
-    cornered = _is_cornered(newest, live)
+    cannot_be_tried = _is_suspect_without_fallback(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
-    has_failed = failed(newest) or cornered or _is_stranded(generations, context)
+    has_failed = failed(newest) or cannot_be_tried or _is_stranded(generations, context)
     if has_failed and (retry := _retry(target, generations, live, due, context)):
         return retry
 
@@ -165,7 +165,7 @@ def _decide_successor(
     lost = _lost_generation(generations, live)
     if lost and lost.stage == Stage.VANISHED and not request_reason:
         return _after_vanishing(target, lost, newest, context)
-    if lost or not live or (cornered and request_reason):
+    if lost or not live or (cannot_be_tried and request_reason):
         return _after_loss(newest, request_reason, context)
 
     if request_reason and newest.quarantined:
@@ -326,7 +326,7 @@ def _with_early_rotation(
 # --- Failed generations ---------------------------------------------------------------------------
 
 
-def _is_cornered(newest: SecretVersion, live: Iterable[Generation]) -> bool:
+def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generation]) -> bool:
     """Return whether the newest generation is a suspect without a rollback target.
 
     A suspect is tried alone only after its service was rolled back, so this one never will be.

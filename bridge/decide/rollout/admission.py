@@ -124,7 +124,7 @@ def _would_rerun(case: _Case, binding: Binding) -> Hold | None:
 def _lease_unconfirmed(_: _Case, binding: Binding) -> Hold | None:
     """Hold until the wanted credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
-    if hold is None or binding.back:
+    if hold is None or binding.is_rollback:
         return None  # ``_rollback_lease_in_doubt`` checks a rollback, which may restore several
     if hold.reason in VAULT_AWAY and passes(Gate.VAULT_DOWN, binding):
         return None
@@ -239,7 +239,7 @@ def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bo
 def _can_roll_back(case: _Case, rollout: ServiceRollout) -> bool:
     """Return whether a rollback is due that is neither paused nor damped."""
     for binding in rollout.bindings.values():
-        is_due = binding.back and binding.swap
+        is_due = binding.is_rollback and binding.swap
         if is_due and not (_paused(case, binding) or _damped(case, binding)):
             return True
     return False
@@ -281,7 +281,7 @@ def _blocked(case: _Case, binding: Binding) -> Hold | None:
 def _retry_at(case: _Case, binding: Binding, version: SecretVersion, block: Blocked) -> float:
     context = case.context
     changed = block.seen != surroundings(case.rollout)
-    first, longest = AFTER_CHANGE if changed or binding.urgent else PAUSE
+    first, longest = AFTER_CHANGE if changed or binding.is_expiring else PAUSE
     if not changed:
         first += context.rollout.bake  # the rollback bakes first
     blocked_at = context.memory.since(version.id, moment(block.at), context.now)
@@ -385,7 +385,7 @@ GATES = (
 def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
     """Send no update on top of an unproven one, because Swarm rolls back to the previous spec."""
     rollout = case.rollout
-    rollbacks = {binding.name for binding in rollout.ready if binding.back}
+    rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {binding.name for binding in rollout.ready if _may_cure(rollout, binding)}
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
@@ -504,7 +504,7 @@ def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) ->
     kept = [
         binding
         for binding in rollout.bindings.values()
-        if binding.back and not binding.swap and binding.current
+        if binding.is_rollback and not binding.swap and binding.current
         if binding.current.is_quarantined_for(binding.service.id, By.SUSPECT)
     ]
     return len(suspects) + len(kept) > 1 and all(map(_has_doubtful_version, suspects))
@@ -530,7 +530,7 @@ def _rollback_lease_in_doubt(case: _Case) -> Iterator[Hold]:
 def _lease_doubts(ready: Sequence[Binding]) -> Iterator[Hold]:
     """Yield the hold of each rollback target whose missing lease awaits confirmation."""
     for binding in ready:
-        if not (binding.back and binding.swap):
+        if not (binding.is_rollback and binding.swap):
             continue
         for version_id in (binding.swap.to_id, *ids_of(binding.swap.restore)):
             hold = binding.target.unproven.get(version_id)

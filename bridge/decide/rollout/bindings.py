@@ -62,7 +62,7 @@ class Binding:
         files: The service's references, and how they differ from the configuration.
         swap: The references that should move; None if none should, or none can.
         hold: The reason why they cannot move.
-        back: The reason for a rollback; empty if none is due.
+        back: The released field behind ``is_rollback`` and ``rollback_reason``; read those.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that the engine will stop expanding the file as a template; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
@@ -96,11 +96,31 @@ class Binding:
         return self.target.secret.name
 
     @property
-    def urgent(self) -> str:
-        """The reason why the service must leave its credential now; empty if it need not."""
+    def is_rollback(self) -> bool:
+        """Whether the service must leave a version that is quarantined or blocked."""
+        return bool(self.back)
+
+    @property
+    def rollback_reason(self) -> str | None:
+        """The reason for a rollback; None if none is due."""
+        return self.back or None
+
+    @property
+    def is_expiring(self) -> bool:
+        """Whether the credential in the spec is about to expire, or no longer works."""
+        return self.expiry_reason is not None
+
+    @property
+    def expiry_reason(self) -> str | None:
+        """The reason why the service must leave its credential now; None if it need not."""
         if self.unknown_alias and self.target.secret.leased:
             return f"nothing renews the credential in the alias {self.unknown_alias}"
-        return self.target.urgent.get(self.current.id, "") if self.current else ""
+        return self.target.urgent.get(self.current.id) if self.current else None
+
+    @property
+    def urgent(self) -> str:
+        """The released form of ``expiry_reason``: empty instead of None."""
+        return self.expiry_reason or ""
 
     @property
     def has_ended(self) -> bool:
@@ -140,12 +160,12 @@ class Binding:
 
         Kept for programs that call it. The gates ask ``exceptions.passes``.
         """
-        return bool(self.back or self.urgent or self.lost)
+        return self.is_rollback or self.is_expiring or self.lost
 
     @property
     def candidate(self) -> SecretVersion | None:
         """The version that the service moves forward to, unless that is already good."""
-        if not self.swap or self.back:
+        if not self.swap or self.is_rollback:
             return None
         if self.wanted is None or self.wanted.good:
             return None
@@ -236,7 +256,11 @@ def _hold_forbidden(binding: Binding, files: tuple[FileFields, ...], context: Co
     The rules allow every swap between versions, and every rollback to a recorded baseline.
     """
     swap = binding.swap
-    if swap is None or binding.back or not (swap.adds or swap.changes or binding.current is None):
+    if (
+        swap is None
+        or binding.is_rollback
+        or not (swap.adds or swap.changes or binding.current is None)
+    ):
         return binding
     references = [reference.write() for reference in binding.service.references]
     before = list(map(Reference.read, references))
@@ -275,9 +299,9 @@ def _with_repair(
 
 def _may_replace_change(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a broken service may get a version other than the wanted one."""
-    if binding.back:
+    if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
-    if binding.urgent and version.id in binding.target.urgent:
+    if binding.is_expiring and version.id in binding.target.urgent:
         return False  # the service would have to leave that credential at once too
     if _stays(binding, version) and not binding.dangling:
         return False
@@ -455,7 +479,11 @@ def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
     None unless the service has failed on its version, and has a rollback target.
     """
     service, target, current = binding.service, binding.target, binding.current
-    if binding.back or current is None or not current.is_quarantined_for(service.id, *FAILURES):
+    if (
+        binding.is_rollback
+        or current is None
+        or not current.is_quarantined_for(service.id, *FAILURES)
+    ):
         return None
     newer = {version.id for version in target.mirrors if current.order < version.order}
     rollback = rollback_target(service, replace(target, ended=target.ended | newer), current, swarm)
@@ -464,8 +492,8 @@ def rollback_instead(binding: Binding, swarm: SwarmView) -> Binding | None:
     files = Files(references=service.references_to(version.id for version in target.own))
     unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
     unchanged = replace(unchanged, is_repair=False, repair=None)
-    back = _bind_rollback(unchanged, files, current, rollback)
-    return back if back.swap else None
+    change = _bind_rollback(unchanged, files, current, rollback)
+    return change if change.swap else None
 
 
 def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:

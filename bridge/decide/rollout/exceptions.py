@@ -100,9 +100,9 @@ def passes(gate: Gate, binding: Binding) -> bool:
 def _needs(binding: Binding) -> Iterator[Need | Damage]:
     if binding.repair:
         return  # a good version meets the need, so the new one can wait
-    if binding.back:
+    if binding.is_rollback:
         yield Need.ROLLBACK
-    if binding.urgent:
+    if binding.is_expiring:
         yield Need.EXPIRING
     if binding.has_ended:
         yield Need.ENDED

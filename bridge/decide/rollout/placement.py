@@ -16,7 +16,7 @@ def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
         return None
     if no_node.partly and not _is_routine(binding):
         return None  # the tasks on the other nodes need it
-    if binding.back and binding.current and not _runs_on(rollout, binding.current):
+    if binding.is_rollback and binding.current and not _runs_on(rollout, binding.current):
         return None  # it takes back an update of which no task runs
     if no_node.unplaced and (_mends_spec(binding) or _frees_alias(binding)):
         return None  # there is no task to lose
@@ -25,7 +25,7 @@ def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
 
 
 def _is_routine(binding: Binding) -> bool:
-    return not (binding.back or binding.urgent or binding.damage or binding.has_ended)
+    return not (binding.is_rollback or binding.is_expiring or binding.damage or binding.has_ended)
 
 
 def _runs_on(rollout: ServiceRollout, version: SecretVersion) -> bool:

@@ -62,7 +62,7 @@ def is_retry_of_block(binding: Binding) -> bool:
     """Return whether a change of a service with a blocked rollout counts as the retry of that."""
     if not passes(Gate.BLOCKED, binding):
         return True
-    if binding.back or binding.wanted is None:
+    if binding.is_rollback or binding.wanted is None:
         return False
     return binding.service.id in binding.wanted.blocks  # the repair itself was blocked
 
@@ -99,7 +99,7 @@ def _new_record(
         longest_run=longest_run(service, swarm) if run else 0.0,
         scaled_from=service.count if rollout.reruns else count_before_scaling(service, swarm),
     )
-    if binding.back:
+    if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
         # no file at first, and that fact is kept.
         return replace(record, back=inherited != ())
@@ -134,7 +134,7 @@ def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
     """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
     if rollout.status.changes:
         return False
-    return not any(b.back or b.has_ended or b.damage for b in rollout.bindings.values())
+    return not any(b.is_rollback or b.has_ended or b.damage for b in rollout.bindings.values())
 
 
 def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
@@ -156,7 +156,7 @@ def was_sent_back(binding: Binding) -> bool:
     if not record.done and record.index == binding.service.index:
         return False  # that update has yet to be sent
     # A record that predates an operator's request, or a failure, belongs to an earlier rollout.
-    mark = current.aside_for(service_id) if current and binding.back else None
+    mark = current.aside_for(service_id) if current and binding.is_rollback else None
     causes = (cause.at for cause in (mark, wanted.asked) if cause)
     return all(moment(record.at) >= moment(at) for at in causes)
 

@@ -254,7 +254,8 @@ def _await_credential(failure: Failure, version: SecretVersion) -> None:
     # A pipeline may never write another, and a pause may never end. An expiring credential cannot
     # wait for either (I17).
     is_paused = pause_of(rollout.context.swarm.pauses, dead.name) is not None
-    cannot_wait = binding.urgent and (is_paused or dead.target.secret.content.lease is not None)
+    is_from_pipeline = dead.target.secret.content.lease is not None
+    cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
     if is_replaced or cannot_wait or binding.wanted != version:
         # The record must go first, or the next update's failure would count against it too.
         records.start_over(rollout, version, Reason.SUPERSEDED, message)

@@ -11,11 +11,11 @@ from bridge.decide.rollout.exceptions import Gate, Need, passes
 from tests.house.prose import ROOT
 
 ORDINARY = dict.fromkeys(
-    ("back", "urgent", "has_ended", "leaked", "damage", "lost", "is_repair", "repair")
+    ("is_rollback", "is_expiring", "has_ended", "leaked", "damage", "lost", "is_repair", "repair")
 )
 COLUMNS = {
-    Need.ROLLBACK: {"back": "it failed"},
-    Need.EXPIRING: {"urgent": "it expires"},
+    Need.ROLLBACK: {"is_rollback": True},
+    Need.EXPIRING: {"is_expiring": True},
     Need.ENDED: {"has_ended": True},
     Need.LEAKED: {"leaked": True},
     Damage.MISSING_FILE: {"damage": Damage.MISSING_FILE, "lost": True},
