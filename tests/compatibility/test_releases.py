@@ -43,7 +43,7 @@ def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_databas
 
 
 @pytest.mark.parametrize(
-    "release", ["bc1d07f", "522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5"]
+    "release", ["bc1d07f", "522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012"]
 )
 def test_labels_and_state_config_open_whole(release):
     view = view_of(RELEASES / release)
@@ -60,7 +60,7 @@ def test_labels_and_state_config_open_whole(release):
     assert "retry" in now["wishes"]
 
 
-@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5"])
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012"])
 def test_labels_of_layout_2_keep_their_meaning(release):
     view = view_of(RELEASES / release)
     second, first = view.mirrors_of("shop-bridge", "shop-login")
@@ -84,7 +84,12 @@ def test_labels_of_layout_2_keep_their_meaning(release):
 
 @pytest.mark.parametrize(
     ("release", "recorded"),
-    [("70793cf3", ["password"]), ("fa833ea9", ["password"]), ("c83e6de5", ["user", "password"])],
+    [
+        ("70793cf3", ["password"]),
+        ("fa833ea9", ["password"]),
+        ("c83e6de5", ["user", "password"]),
+        ("7691b012", ["user", "password"]),
+    ],
 )
 def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
     view = view_of(RELEASES / release)
@@ -100,7 +105,7 @@ def test_aliases_of_layout_3_keep_their_meaning(release, recorded):
     assert first.unused
 
 
-@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9", "c83e6de5"])
+@pytest.mark.parametrize("release", ["70793cf3", "fa833ea9", "c83e6de5", "7691b012"])
 def test_the_position_of_the_requests_in_vault_opens_whole(release):
     """A position that is not understood counts as none, and later requests would be skipped."""
     stored = json.loads((RELEASES / release / "swarm.json").read_text())
@@ -114,7 +119,9 @@ def test_the_position_of_the_requests_in_vault_opens_whole(release):
     assert set(leaves(label)) - set(leaves(json.loads(log.write()))) == set()
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5"])
+@pytest.mark.parametrize(
+    "release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012"]
+)
 def test_the_evidence_verifies_with_all_its_records(lab, release):
     file = RELEASES / release / "audit.jsonl"
     lab.settings(instance="shop-bridge")
@@ -122,7 +129,9 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
     assert shown["records"] == [json.loads(line) for line in file.read_text().splitlines()]
 
 
-@pytest.mark.parametrize("release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5"])
+@pytest.mark.parametrize(
+    "release", ["522fd98", "bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012"]
+)
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
@@ -135,7 +144,7 @@ def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
     )
 
 
-@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5"])
+@pytest.mark.parametrize("release", ["bbce4c0", "70793cf3", "fa833ea9", "c83e6de5", "7691b012"])
 def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased(release):
     folder = RELEASES / release
     plan = json.loads((folder / "plan.json").read_text())

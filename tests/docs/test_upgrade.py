@@ -21,7 +21,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(1800)]
 
-PREVIOUS = "c83e6de5"
+PREVIOUS = "7691b012"
 """The commit of the release that is upgraded."""
 
 _SECRET = """\
