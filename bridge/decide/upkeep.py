@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one, total
 from bridge.decide.first_tasks import failed_alias_marks, first_task_marks
+from bridge.decide.rollout.chosen import chosen_marks
 from bridge.decide.rollout.placement import has_had_no_node
 from bridge.decide.rollout.proof import proved_version
 from bridge.decide.rollout.records import blocks_over, records_over
@@ -67,6 +68,7 @@ def _upkeep_of_secret(
         *failing_marks(target, context.now),
         *unused_marks(target, swarm, context.now),
         *blocks_over(target, rollouts),
+        *chosen_marks(target, context),
         *_unmasked_marks(target, context),
     )
     pruning = prune(target, swarm, context.desired.retain, context.now)

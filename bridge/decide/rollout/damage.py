@@ -7,6 +7,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.chosen import is_chosen
 from bridge.decide.services.files import Files
 from bridge.decide.services.retired import is_retired, last_rollout
 from bridge.decide.versions.target import Target
@@ -31,7 +32,7 @@ def damage_of(
     """Return what is wrong with a service's references to one secret; None if they can work."""
     if dangling_references(files, context.swarm):
         return Damage.REMOVED_SECRET
-    if current and is_retired(current, target):
+    if current and _must_leave_retired(service, target, current, context):
         return Damage.RETIRED_VERSION
     if current is None and _has_replaced_secret(service, target, files, context.swarm):
         return Damage.RETIRED_VERSION
@@ -42,6 +43,17 @@ def damage_of(
     if files.adds and is_crashing(service, context):
         return Damage.MISSING_FILE
     return None
+
+
+def _must_leave_retired(
+    service: Service, target: Target, current: SecretVersion, context: Context
+) -> bool:
+    if not is_retired(current, target):
+        return False
+    if not is_chosen(current, service, target, context.swarm):
+        return True
+    # The version to which an operator went back is damage only if it is known not to work.
+    return current.id in target.ended or is_crashing(service, context)
 
 
 def dangling_references(files: Files, swarm: SwarmView) -> list[Reference]:

@@ -55,6 +55,7 @@ ROLL = f"{PREFIX}roll."
 BLOCKED = f"{PREFIX}blocked."
 SEALED = f"{PREFIX}sealed."
 DEPLOY = f"{PREFIX}deploy."
+CHOSEN = f"{PREFIX}chosen."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
 LEASE = f"{PREFIX}lease"
@@ -174,7 +175,7 @@ def origin_of(labels: Mapping[str, str]) -> Origin | None:
 def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     """Return the names of the per-service labels, by service id.
 
-    These are quarantines, blocks, seals, rollout records and stale deploys, even damaged ones.
+    Quarantines and rollout records are examples. Damaged labels count too.
     """
     by_service: dict[str, frozenset[str]] = {}
     for label in labels:
@@ -185,4 +186,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN)
