@@ -16,7 +16,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage, is_crashing
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import job_hold
-from bridge.decide.rollout.placement import no_node_hold
+from bridge.decide.rollout.placement import no_node_hold, runs_on_current
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
@@ -294,6 +294,8 @@ def _would_queue(rollout: ServiceRollout, binding: Binding, block: Blocked) -> b
     if not (block.back and waits_for_node):
         return False
     running = [task for task in rollout.observed.tasks if task.running]
+    if binding.is_expiring and runs_on_current(rollout, binding):
+        return False  # the tasks that did find a node would be locked out
     if binding.wanted is None or not running:
         return True
     # The engine keeps the running tasks if they all have the wanted version already.

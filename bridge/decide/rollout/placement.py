@@ -7,6 +7,8 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.placement import skipped_tasks
+from bridge.model.swarm.service import Kind
 
 
 def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
@@ -14,9 +16,11 @@ def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     no_node = rollout.context.swarm.no_node_for(rollout.service)
     if no_node is None:
         return None
+    if no_node.is_outdated:
+        return None  # no task is lost, and only a new one shows whether there is room by now
     if no_node.partly and not _is_routine(binding):
         return None  # the tasks on the other nodes need it
-    if binding.is_rollback and binding.current and not _runs_on(rollout, binding.current):
+    if binding.is_rollback and not runs_on_current(rollout, binding):
         return None  # it takes back an update of which no task runs
     if no_node.unplaced and (_mends_spec(binding) or _frees_alias(binding)):
         return None  # there is no task to lose
@@ -28,7 +32,11 @@ def _is_routine(binding: Binding) -> bool:
     return not (binding.is_rollback or binding.is_expiring or binding.damage or binding.has_ended)
 
 
-def _runs_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def runs_on_current(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether a task runs on the version in the service's spec."""
+    version = binding.current
+    if version is None:
+        return False
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
@@ -62,8 +70,24 @@ def has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
 
 
+def hold_for_paused_nodes(rollout: ServiceRollout) -> None:
+    """Hold each secret whose version a global service's task on a paused node does not get."""
+    service = rollout.service
+    for binding in rollout.bindings.values():
+        version = binding.current
+        if version is None:
+            continue
+        if not skipped_tasks(service, rollout.observed.tasks, frozenset({version.id})):
+            continue
+        if no_node := rollout.context.swarm.no_node_for(service):
+            message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"
+            rollout.hold(binding.held(Reason.CANNOT_BE_SCHEDULED, message))
+
+
 def report_unplaced(rollout: ServiceRollout) -> None:
     """Name the cause if a service is down for want of a node, even under an endless update."""
+    if rollout.service.kind == Kind.GLOBAL:
+        hold_for_paused_nodes(rollout)
     service = rollout.service
     if not rollout.status.lacks_tasks or rollout.status.changes:
         return

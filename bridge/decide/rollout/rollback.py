@@ -221,7 +221,7 @@ def rollback_target(
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
         rollback = _first_match(WHEN_BLOCKED, case, block.why)
-        if rollback:
+        if rollback and not _would_lock_out(rollback, case):
             return rollback
     if mark is None or is_tried_alone(current, service.id) or _may_move_forward(case):
         return None
@@ -230,6 +230,17 @@ def rollback_target(
     if target.suspect_for(service.id) not in (None, current):
         return None  # without a rollback target, the suspect may be the only cure
     return Rollback(mark.why)  # the service must leave its version, and cannot
+
+
+def _would_lock_out(rollback: Rollback, case: _Case) -> bool:
+    """Return whether a rollback moves running tasks to a credential that is about to expire.
+
+    One node may lack the room or the image, while the others work on the new credential.
+    """
+    if rollback.version is None or rollback.version.id not in case.target.urgent:
+        return False
+    tasks = case.swarm.tasks_by_service.get(case.service_id, ())
+    return any(task.running and case.current.id in task.secret_ids for task in tasks)
 
 
 def _withheld_ids(case: _Case) -> set[str]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.services.workers import NO_RUNS, Runs
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
+from bridge.model.swarm.placement import skipped_tasks
 from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, Task, UpdateState
 from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
 from bridge.model.swarm.view import SwarmView
@@ -74,10 +75,11 @@ class Progress:
         lost: Ids of the tasks on nodes that are down.
         others: The number of live tasks that lack a wanted secret, including those shutting down.
         stale: The number of those that are not shutting down.
-        desired: The number of tasks that the orchestrator wants.
+        desired: The number of tasks that the orchestrator wants with the wanted secrets.
         error: The latest error of a task with the wanted secrets; empty without one.
         starts: Evidence of whether the tasks with the wanted secrets were started.
         runs: The exits of a worker's tasks.
+        reaches_no_node: Whether it is a global service, and Swarm skips all its nodes as paused.
     """
 
     wanted: frozenset[str]
@@ -91,6 +93,7 @@ class Progress:
     error: str
     starts: Starts
     runs: Runs = NO_RUNS
+    reaches_no_node: bool = False
 
     @property
     def lacks_tasks(self) -> bool:
@@ -144,6 +147,12 @@ def progress_of(
             outdated.append(task)
     # A task that is shutting down on a dead node does not count: nothing will report its exit.
     lingering = [task for task in outdated if task.live and not task.ghost]
+    desired = service.desired_tasks
+    skipped_nodes = {task.node for task in skipped_tasks(service, tasks, wanted)}
+    if 0 < len(skipped_nodes) < desired:
+        # A paused node gets no task with any value, so the other nodes give the verdict.
+        lingering = [task for task in lingering if task.node not in skipped_nodes]
+        desired -= len(skipped_nodes)
     good = _up(current, runs)
     return Progress(
         wanted=wanted,
@@ -152,11 +161,12 @@ def progress_of(
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),
         stale=sum(not task.ending for task in lingering),
-        desired=service.desired_tasks,
-        converged=_has_converged(service, wanted, len(good), len(lingering)),
+        desired=desired,
+        converged=_is_steady(service, wanted) and not lingering and len(good) >= desired,
         error=last_error(runs.without_regular(current), wanted),
         starts=Starts([task for task in current if not task.lost]),
         runs=runs,
+        reaches_no_node=0 < service.desired_tasks <= len(skipped_nodes),
     )
 
 
@@ -164,13 +174,12 @@ def _up(tasks: Iterable[Task], runs: Runs) -> frozenset[str]:
     return frozenset(task.id for task in tasks if task.running or task.id in runs.resting)
 
 
-def _has_converged(service: Service, wanted: frozenset[str], good: int, others: int) -> bool:
-    """Return whether exactly the wanted tasks run, and no update is unfinished.
+def _is_steady(service: Service, wanted: frozenset[str]) -> bool:
+    """Return whether the spec has the wanted secrets, and no update is unfinished.
 
     The state ``completed`` is not required: a write that restarts no task leaves no state at all.
     """
-    steady = not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
-    return steady and not others and good >= service.desired_tasks
+    return not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
 
 
 def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

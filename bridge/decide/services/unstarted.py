@@ -18,6 +18,7 @@ from bridge.decide.services.hung import PATIENCE
 from bridge.decide.services.observed import Observed
 from bridge.model.advice.step import (
     Setting,
+    Shell,
     Step,
     Steps,
 )
@@ -25,7 +26,8 @@ from bridge.model.advice.table import RETRY_AT_ONCE, USUAL_STEPS
 from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import PAUSED, START_FAILED, Service, Task
+from bridge.model.swarm.placement import UNAVAILABLE
+from bridge.model.swarm.service import PAUSED, START_FAILED, Kind, Service, Task
 
 LONGEST_START = 5.0
 """The most seconds for which a task that cannot be started stays in the state ``starting``."""
@@ -105,13 +107,16 @@ def hindrance_of(
         return None  # a process has started
     if observed.watch.keeps_vanishing and not starts.hindered:
         return None  # processes have started, and Swarm has forgotten them
+    up = sum(task.running for task in observed.tasks if not task.lost)
+    if observed.progress.reaches_no_node:
+        # They were paused just as the update was sent. Swarm creates no task, and so no error.
+        return Hindrance(Reason.CANNOT_BE_SCHEDULED, f"its nodes are paused, and {UNAVAILABLE}", up)
     if service.update in PAUSED:
         if not starts.refused:
             return None  # the engine never stops an update for a task that no node takes
     elif _may_yet_start(service, observed, blocked, failure):
         return None
 
-    up = sum(task.running for task in observed.tasks if not task.lost)
     if not starts.hindered:
         return Hindrance(Reason.CANNOT_START, f"no task was started ({failure})", up)
     error = max(starts.hindered, key=lambda task: task.seen).error
@@ -165,8 +170,17 @@ def steps_for_error(service: Service, error: str) -> Steps:
     for phrase, steps in _NO_NODE.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
-            return (*helpful, RETRY_AT_ONCE)
+            return (*helpful, *_steps_for_abandoned_task(service), RETRY_AT_ONCE)
     return ()
+
+
+def _steps_for_abandoned_task(service: Service) -> Steps:
+    """After a write that starts no task, such as an unchanged deploy, Swarm places none."""
+    was_rewritten = service.update is None and service.previous == service.secret_ids
+    if not was_rewritten or service.scaled or service.kind != Kind.REPLICATED:
+        return ()
+    command = Shell(("docker", "service", "update", "--force", service.name))
+    return (Step("make Swarm try again", command, when="a node fits by now"),)
 
 
 def swarmed_back(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

@@ -49,16 +49,21 @@ class Node:
 
     def may_meet(self, constraints: Iterable[str]) -> bool:
         """Return False only if a constraint is known to exclude this node."""
-        return all(map(self._may_meet, constraints))
+        return all(self._meets(constraint) is not False for constraint in constraints)
 
-    def _may_meet(self, constraint: str) -> bool:
+    def is_known_to_take(self, constraints: Iterable[str]) -> bool:
+        """Return whether the node takes new tasks, and each constraint was found to hold."""
+        return not self.unavailable and all(map(self._meets, constraints))
+
+    def _meets(self, constraint: str) -> bool | None:
+        """Evaluate a constraint; None if that is not possible."""
         match = _CONSTRAINT.fullmatch(constraint)
         if match is None:
-            return True
+            return None
         key, operator, wanted = match.groups()
         value = self._attribute(key)
         if value is None:
-            return True  # a newer engine's key, or the address, which the guard hides
+            return None  # a newer engine's key, or the address, which the guard hides
         if key.lower() != "node.ip":
             return (value.lower() == wanted.lower()) == (operator == "==")
         try:

@@ -27,11 +27,13 @@ class NoNode:
         why: The message, in the words of Swarm's scheduler.
         unplaced: Whether no task of the service is on a working node, so that an update stops none.
         partly: Whether it is a global service whose tasks on other nodes could be replaced.
+        is_outdated: Whether Swarm no longer tries the waiting tasks, so there may be room by now.
     """
 
     why: str
     unplaced: bool = False
     partly: bool = False
+    is_outdated: bool = False
 
 
 def no_node_for(service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) -> NoNode | None:
@@ -48,15 +50,15 @@ def no_node_for(service: Service, tasks: Sequence[Task], nodes: Sequence[Node]) 
     unplaced = all(task.state in ("new", "pending") for task in live)
     if why := _by_nodes(service, nodes):
         return NoNode(why=why, unplaced=unplaced)
-    if unplaced and (why := _by_scheduler(service, live, nodes)):
-        return NoNode(why=why, unplaced=True)
+    if unplaced and (refusal := _by_scheduler(service, live, nodes)):
+        return refusal
     if service.kind == Kind.GLOBAL:
         return _on_paused_nodes(live, nodes)
     return None
 
 
 def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> NoNode | None:
-    """Swarm skips a global service's paused nodes, so a rollout would time out and fail."""
+    """Swarm skips a global service's paused nodes, so a rollout would leave two versions."""
     used = {task.node for task in tasks if task.running}
     paused = [node for node in nodes if node.id in used and node.unavailable == "paused"]
     return NoNode(why=_unavailable_message(paused), partly=True) if paused else None
@@ -71,18 +73,50 @@ def _by_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
     return f"{UNSATISFIED} on any node: {', '.join(constraints)}"
 
 
-def _by_scheduler(service: Service, waiting: Sequence[Task], nodes: Sequence[Node]) -> str | None:
+def _by_scheduler(
+    service: Service, waiting: Sequence[Task], nodes: Sequence[Node]
+) -> NoNode | None:
     """Return the scheduler's error for a task of the present spec, unless the nodes refute it."""
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
-    latest = max(refused, key=lambda task: task.seen, default=None)
-    if latest is None:
+    latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
+    if latest is None or _is_refuted(latest.error, service, nodes):
         return None
-    # Swarm never tries a waiting task again once its service was written, and the error stays.
-    causes = latest.error.split(";")
-    is_judged_here = all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in causes)
-    if is_judged_here and nodes and service.constraints is not None:
-        return None
-    return latest.error
+    return NoNode(why=latest.error, unplaced=True, is_outdated=_is_abandoned(latest, service))
+
+
+def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
+    """Return whether a node is known to pass each filter that the scheduler's error names."""
+    if service.constraints is None:
+        return False
+    if not all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in error.split(";")):
+        return False
+    # For a constraint such as `node.ip==10.0.0.9`, only Swarm knows.
+    return any(node.is_known_to_take(service.constraints) for node in nodes)
+
+
+def _is_abandoned(task: Task, service: Service) -> bool:
+    """Return whether the scheduler has stopped trying a waiting task, whose error then stays.
+
+    It does so once the service is written again, even by a deploy that changes nothing.
+    """
+    if task.node:
+        return False  # a global service's task is tried on its node for ever
+    # The end of an update changes `written` too, and leaves the spec as it is.
+    spec_written = service.update_started or service.written
+    return 0 < task.created < spec_written
+
+
+def skipped_tasks(service: Service, tasks: Sequence[Task], wanted: frozenset[str]) -> list[Task]:
+    """Return the tasks without the wanted secrets that no update replaces.
+
+    Those are a global service's tasks on paused nodes. Swarm replaces each once its node is active.
+    """
+    if service.kind != Kind.GLOBAL:
+        return []
+    staying = [task for task in tasks if task.on_paused_node and task.live and not task.ending]
+    # With start-first, a node may be paused just after it got the successor.
+    reached = {task.node for task in staying if wanted <= task.secret_ids}
+    return [task for task in staying if task.node not in reached]
 
 
 def _unavailable_message(nodes: Sequence[Node]) -> str:

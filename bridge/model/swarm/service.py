@@ -360,6 +360,7 @@ class Task:
         created: When the swarm leader created it, by the leader's clock; 0 if unknown.
         rebooted: Whether it ended because its machine lost power or crashed.
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
+        on_paused_node: Whether its node keeps its tasks, and takes no new ones.
     """
 
     id: str
@@ -377,6 +378,7 @@ class Task:
     created: float = 0.0
     rebooted: bool = False
     exit_code: int = 0
+    on_paused_node: bool = False
 
     @property
     def place(self) -> tuple[int, str]:

@@ -116,6 +116,8 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
     nodes_written = dict(_parse_each("node", raw_nodes, _node_written)[0])
     tasks = _with_reboots(tasks, rebooted_ids(tasks))
+    all_nodes = _all_nodes(raw_nodes)
+    tasks = _with_paused_nodes(tasks, all_nodes)
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
@@ -138,7 +140,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
         nodes=surroundings_of(raw_nodes),
         node_names=dict(_parse_each("node", raw_nodes, _node_name)[0]),
-        all_nodes=_all_nodes(raw_nodes),
+        all_nodes=all_nodes,
         unclear=frozenset(after) - {service.id for service in services if service},
     )
     return Seen(view, down, node_ids, after | dict(secret_indexes), nodes_written)
@@ -209,6 +211,7 @@ def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> 
     if any(may_be_rebooted(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
     tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
+    tasks = _with_paused_nodes(tasks, observation.view.all_nodes)
     services = [service and _with_torn(service, after) for service in map(_service, raws)]
     services = _with_nodes_counted(services, tasks)
     view = _with_services(observation.view, ids, _with_completed(services, tasks), tasks)
@@ -407,6 +410,11 @@ def _node_written(raw: Json) -> tuple[str, float]:
 
 def _with_reboots(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
     return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
+
+
+def _with_paused_nodes(tasks: Iterable[Task], nodes: Iterable[Node]) -> list[Task]:
+    paused = {node.id for node in nodes if node.unavailable == "paused"}
+    return [replace(task, on_paused_node=True) if task.node in paused else task for task in tasks]
 
 
 def _secret(raw: Json, instance: str) -> DockerSecret:
