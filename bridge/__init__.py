@@ -2,9 +2,10 @@
 
 import sys
 
-from bridge.former_paths import FormerPaths
+from bridge.former_paths import FormerPaths, RetiredNames
 
 sys.meta_path.append(FormerPaths())
+sys.meta_path.insert(0, RetiredNames())
 
 __version__ = "0.4.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""

@@ -5,8 +5,10 @@ Nothing is loaded until a former path is imported. The bridge's own code uses no
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any
 
@@ -254,6 +256,55 @@ NAMES = {
 }
 """Maps each former class name to its current name."""
 
+RETIRED = {
+    "decide.credentials.expiry": {"expiry_alarms": "released.conditions"},
+    "decide.plain_messages": {"with_plain_messages": "released.conditions"},
+    "decide.refusals": {"show_refusals": "released.conditions"},
+    "decide.stale_deploys": {"with_stale_deploys": "released.conditions"},
+    "decide.summary": {
+        "condition_of": "released.conditions",
+        "no_secrets": "released.conditions",
+        "notices_of": "decide.status.reported",
+        "services_without": "released.conditions",
+        "unmapped": "released.conditions",
+        "with_standing": "released.conditions",
+    },
+}
+"""Maps a current module to the released names that have left it, each with its present module."""
+
+
+def _retired(path: str, name: str) -> object:
+    if name not in RETIRED[path]:
+        raise AttributeError(f"module 'bridge.{path}' has no attribute {name!r}")
+    return getattr(import_module(f"bridge.{RETIRED[path][name]}"), name)
+
+
+class RetiredNames:
+    """An import finder and loader that lets the keys of ``RETIRED`` offer their former names."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, *_: object
+    ) -> ModuleSpec | None:
+        """Return the usual spec of such a module, with this loader; None for any other module."""
+        package, _dot, relative_path = name.partition(".")
+        if package != "bridge" or relative_path not in RETIRED:
+            return None
+        spec = PathFinder.find_spec(name, path)
+        if spec:
+            loader: Any = self
+            spec.loader_state = spec.loader
+            spec.loader = loader
+        return spec
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Let Python create the module object."""
+
+    def exec_module(self, module: Any) -> None:
+        """Hand the module back to its usual loader, with a fallback for the names that it lacks."""
+        module.__getattr__ = partial(_retired, module.__name__.removeprefix("bridge."))
+        module.__loader__ = module.__spec__.loader = module.__spec__.loader_state
+        module.__loader__.exec_module(module)
+
 
 class FormerPaths:
     """An import finder and loader for the keys of ``MODULES``."""
@@ -278,4 +329,5 @@ class FormerPaths:
             names |= {
                 name: value for name, value in attributes.items() if not name.startswith("__")
             }
+            names |= {name: _retired(path, name) for name in RETIRED.get(path, ())}
         names |= {former: names[current] for former, current in NAMES.items() if current in names}

@@ -1,4 +1,4 @@
-"""Fills the column "what to do" of the page of reasons with the steps that the bridge gives."""
+"""Fills the page of reasons with the steps that the bridge gives, and the ranks of findings."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import replace
 from bridge.model.advice.step import ISSUED, KV, Step
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.advice.words import for_operators, joined
+from bridge.model.cycle.ranks import FIRST_OF_SECRET, Rank
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
@@ -15,8 +16,18 @@ _GROUPS = {KV: "`kv`", ISSUED: "not `kv`"}
 
 
 def with_steps(page: str) -> str:
-    """Return the page with the third cell of each row written anew."""
+    """Return the page with the third cell of each row, and the ranks at its end, written anew."""
+    page = page.partition("\n### Each service")[0]
+    page += _rank_table("Each service", [rank for rank in Rank if rank < FIRST_OF_SECRET])
+    page += _rank_table("The whole secret", [rank for rank in Rank if rank >= FIRST_OF_SECRET])
     return _ROW.sub(lambda row: f"{row[1]}{joined(USUAL_STEPS[Reason(row[2])], _sentence)} |", page)
+
+
+def _rank_table(title: str, ranks: list[Rank]) -> str:
+    text = f"\n### {title}\n\n| rank | finding | why it stands here |\n| --- | --- | --- |\n"
+    for number, rank in enumerate(ranks, start=1):
+        text += f"| {number} | {rank.finding} | {rank.why} |\n"
+    return text
 
 
 def _sentence(step: Step) -> str:

@@ -13,7 +13,7 @@ from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
-from bridge.decide.causes import configured_keys
+from bridge.decide.status.advice_facts import configured_keys
 from bridge.encode.console import TextConsole
 from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, follow

@@ -6,17 +6,13 @@ return, so the secret is ``Synced`` all the same, with this warning.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
-from typing import TypeVar
+from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.findings import StatusFinding
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Task
 from bridge.model.swarm.view import SwarmView, grouped
-
-_Reported = TypeVar("_Reported", Condition, ServiceCondition)
 
 _MOST_TASKS = 10
 """Tasks of one node that a message names."""
@@ -25,26 +21,16 @@ _SHORT_ID = 12
 """The length of a task's id in ``docker service ps``."""
 
 
-def with_lost_tasks(conditions: Iterable[Condition], context: Context) -> Iterator[Condition]:
-    """Yield the conditions with the warning, which no other warning may displace."""
+def tasks_left_behind(secret: str, service_names: Iterable[str], context: Context) -> list[Task]:
+    """Return the tasks on lost nodes that may have a former version of a secret."""
     swarm = context.swarm
-    for condition in conditions:
-        tasks = _tasks_left_behind(condition, context) if swarm.lost_tasks else []
-        if not tasks:
-            yield condition
-            continue
-        by_service = grouped((_service_name(task, swarm), task) for task in tasks)
-        services = tuple(_warned(s, by_service.get(s.name, ()), swarm) for s in condition.services)
-        yield replace(_warned(condition, tasks, swarm), services=services)
-
-
-def _tasks_left_behind(condition: Condition, context: Context) -> list[Task]:
-    swarm = context.swarm
-    version_ids = {version.id for version in swarm.mirrors_of(context.instance, condition.name)}
+    if not swarm.lost_tasks:
+        return []
+    version_ids = {version.id for version in swarm.mirrors_of(context.instance, secret)}
     behind: set[Task] = set()
     # The task's own version may be unknown: it was hand-made, or somebody has removed it.
-    for reported in condition.services:
-        if service := swarm.service_by_name.get(reported.name):
+    for name in service_names:
+        if service := swarm.service_by_name.get(name):
             in_spec = version_ids & service.secret_ids
             tasks = swarm.tasks_by_service.get(service.id, ())
             behind.update(task for task in tasks if not in_spec <= task.secret_ids)
@@ -55,14 +41,17 @@ def _tasks_left_behind(condition: Condition, context: Context) -> list[Task]:
     return [task for task in behind if task.live and task.lost]
 
 
-def _warned(reported: _Reported, tasks: Sequence[Task], swarm: SwarmView) -> _Reported:
-    if not tasks or reported.state != State.SYNCED:
-        return reported
+def reason_and_message(
+    shown: StatusFinding, tasks: Sequence[Task], swarm: SwarmView
+) -> tuple[Reason, str]:
+    """Return a finding's reason and message with this warning, which no other one may displace."""
+    if not tasks or shown.state != State.SYNCED:
+        return shown.reason, shown.message
     by_node = grouped((swarm.node_names.get(task.node, task.node), task) for task in tasks)
     warnings: list[str] = [_warning(node, by_node[node], swarm) for node in sorted(by_node)]
-    message = "; ".join(filter(None, (reported.message, *warnings)))
-    reason = Reason.NODE_LOST if reported.reason == Reason.UP_TO_DATE else reported.reason
-    return replace(reported, reason=reason, message=message)
+    message = "; ".join(filter(None, (shown.message, *warnings)))
+    reason = Reason.NODE_LOST if shown.reason == Reason.UP_TO_DATE else shown.reason
+    return reason, message
 
 
 def _warning(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:

@@ -16,9 +16,9 @@ from bridge.decide.versions.refused_adoptions import ends_an_adoption
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import Chain, TendGeneration, action_key, concerns
-from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
-from bridge.model.reasons import NOT_CONFIGURED, Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Do
 from bridge.model.stored.verdicts import Refusal
 from bridge.model.swarm.view import SwarmView
@@ -100,73 +100,25 @@ def _refused(names: frozenset[str], memory: Memory) -> dict[str, Refusal]:
     return by_name
 
 
-def show_refusals(
-    conditions: Iterable[Condition], holds: Sequence[Hold], swarm: SwarmView, *, inferred: bool
-) -> tuple[list[Condition], list[Hold]]:
-    """Return the conditions with the refusals stored in the swarm, and the holds to add.
-
-    Args:
-        inferred: Whether Vault was not queried, so that a refused version is unknown.
-    """
-    shown: list[Condition] = []
-    new_holds: list[Hold] = []
-    held = {hold.secret for hold in holds if not hold.waits}
-    unrevoked = {hold.secret: hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED}
+def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Hold]:
+    """Yield a hold for each revocation that fails at the leader, unless ``holds`` has one."""
+    reported = {hold.secret for hold in holds if hold.reason == Reason.REVOCATION_FAILED}
     for name, stored in swarm.refusals.items():
-        if stored.reason == Reason.REVOCATION_FAILED and name not in unrevoked:
+        if stored.reason == Reason.REVOCATION_FAILED and name not in reported:
             steps = (Step("remove the cause that the message names"),)
-            unrevoked[name] = Hold(
-                secret=name, reason=stored.reason, message=stored.text, steps=steps
-            )
-            new_holds.append(unrevoked[name])
-    for condition in conditions:
-        refusal = obstructing_refusal(condition.name, swarm)
-        unknown = inferred and condition.vault_version is None
-        if refusal is None or not (unknown or condition.state == State.ROLLING):
-            shown.append(_with_unrevoked(condition, unrevoked.get(condition.name)))
-            continue
-        shown.append(_with_refusal(condition, refusal))
-        if condition.name not in held:
-            service = refusal.services[0] if refusal.services else ""
-            new_holds.append(
-                Hold(
-                    secret=condition.name,
-                    reason=refusal.reason,
-                    message=refusal.text,
-                    service=service,
-                )
-            )
-    return shown, new_holds
+            yield Hold(secret=name, reason=stored.reason, message=stored.text, steps=steps)
+
+
+def refusal_hold(name: str, refusal: Refusal) -> Hold:
+    """Return the hold that reports a secret's stored refusal."""
+    service = refusal.services[0] if refusal.services else ""
+    return Hold(secret=name, reason=refusal.reason, message=refusal.text, service=service)
 
 
 def obstructing_refusal(name: str, swarm: SwarmView) -> Refusal | None:
     """Return the stored refusal that holds up a secret's next version; a revocation's does not."""
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
-
-
-def _with_unrevoked(condition: Condition, hold: Hold | None) -> Condition:
-    """Show a failed revocation in place of a state that needs nobody."""
-    if hold and (condition.state == State.SYNCED or condition.reason in NOT_CONFIGURED):
-        return replace(condition, state=State.HELD, reason=hold.reason, message=hold.message)
-    return condition
-
-
-def _with_refusal(condition: Condition, refusal: Refusal) -> Condition:
-    """Report a secret as held, and also the services whose update a server refuses."""
-    services = list(condition.services)
-    for index, service in enumerate(services):
-        if service.name in refusal.services and service.state == State.ROLLING:
-            services[index] = replace(
-                service, state=State.HELD, reason=refusal.reason, message=refusal.message
-            )
-    return replace(
-        condition,
-        state=State.HELD,
-        reason=refusal.reason,
-        message=refusal.text,
-        services=tuple(services),
-    )
 
 
 def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:

@@ -31,13 +31,11 @@ from bridge.model.advice.step import (
 from bridge.model.advice.table import GIVE_ALIAS
 from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate
-from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.rollout import ROLLED_BACK
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Do
 from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.swarm.service import Reference, Service, UpdateState
-from bridge.model.swarm.view import grouped
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import DEPLOY
 
@@ -178,7 +176,7 @@ def _stale_use(case: _Case) -> RetiredUse | None:
 def _taken_away(case: _Case) -> RetiredUse | None:
     """Return the deploy that has left a service without a file that it had; None if none has."""
     service, binding = case.service, case.binding
-    if binding.files.references or binding.back or service.update in ROLLED_BACK:
+    if binding.files.references or binding.is_rollback or service.update in ROLLED_BACK:
         return None
     if any(
         v.is_quarantined_for(service.id) or v.is_blocked_for(service.id) for v in case.target.own
@@ -278,40 +276,3 @@ def _stale_text(case: _Case, deploy: StaleDeploy) -> str:
         effect = f"took {case.target.secret.name} away from {case.service.name}"
     text = f"a deploy at {timestamp(deploy.started)} {effect}"
     return f"{text}, and Swarm rolled that release back" if deploy.rolled_back else text
-
-
-def with_stale_deploys(conditions: Iterable[Condition], decision: Decision) -> Iterator[Condition]:
-    """Yield the conditions with lost releases and warnings, where nothing worse is reported."""
-    lost = grouped((h.secret, h) for h in decision.holds if h.reason == Reason.RELEASE_ROLLED_BACK)
-    notices = [notice for notice in decision.notices if notice.reason == Reason.STALE_DEPLOY]
-    repairs = {notice.secret for notice in notices if notice.waits}
-    warnings = grouped((notice.secret, notice.message) for notice in notices)
-    for condition in conditions:
-        if condition.name in lost:
-            yield _with_lost_releases(condition, lost[condition.name])
-        elif condition.name in warnings and condition.state == State.SYNCED:
-            message = "; ".join(warnings[condition.name])
-            yield replace(condition, reason=Reason.STALE_DEPLOY, message=message)
-        elif condition.name in repairs and condition.state == State.ROLLING:
-            message = "; ".join((*warnings[condition.name], condition.message))
-            yield replace(condition, cause=Reason.STALE_DEPLOY, message=message)
-        else:
-            yield condition
-
-
-def _with_lost_releases(condition: Condition, holds: Iterable[Hold]) -> Condition:
-    messages = {hold.service: hold.message for hold in holds}
-    reason = Reason.RELEASE_ROLLED_BACK
-    services = []
-    for service in condition.services:
-        if service.name in messages and service.state == State.SYNCED:
-            held = replace(service, state=State.HELD, reason=reason, message=messages[service.name])
-            services.append(held)
-        else:
-            services.append(service)
-    condition = replace(condition, services=tuple(services))
-    if condition.state != State.SYNCED:
-        return condition
-    first = min(messages)
-    message = f"{first}: {messages[first]}"
-    return replace(condition, state=State.HELD, reason=reason, message=message)

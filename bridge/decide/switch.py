@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
+from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.aliases import Aliases, services_naming, why_lacking
@@ -21,7 +22,7 @@ from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By
@@ -114,10 +115,7 @@ def _awaits_proof(
     if aliases.held is None or not target.mirrors or target.hold or target.create:
         return None
     newest = target.mirrors[0]
-    conditions = [
-        rollout.conditions[name] for rollout in services.users[name] if name in rollout.conditions
-    ]
-    all_have_it = all(condition.state == State.SYNCED for condition in conditions)
+    all_have_it = all(rollout.is_synced(name) for rollout in services.users[name])
     if newest == aliases.held or newest.good or newest.quarantined or not all_have_it:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
@@ -245,8 +243,10 @@ class _Switch:
 
     def _is_rolling(self, service: Service) -> bool:
         rollout = self._rollouts.get(service.id)
-        condition = rollout.conditions.get(self._target.secret.name) if rollout else None
-        return condition is not None and condition.state == State.ROLLING
+        name = self._target.secret.name
+        if rollout is None or name not in rollout.bindings:
+            return False
+        return outlook_of(rollout, name) == Outlook.ADVANCING
 
     def _previous_spec_users(self) -> list[Service]:
         """Return the services whose previous spec names an alias, and can be replaced."""

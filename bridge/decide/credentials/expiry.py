@@ -1,7 +1,7 @@
 """Raise an alarm for services that will still use a credential when it expires.
 
 The more certain that is, the earlier the alarm (``LeaseEnding``) comes. Every output takes it from
-the holds and conditions that are made here.
+the holds and findings that are made here.
 """
 
 from __future__ import annotations
@@ -11,12 +11,13 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Deadline, deadlines_of
-from bridge.decide.credentials.stage import Generation, Stage
+from bridge.decide.credentials.deadlines import ENTRY_REMOVED, NO_SUCCESSOR, Deadline
+from bridge.decide.credentials.stage import Stage
 from bridge.decide.decision import Decision, total
-from bridge.model.advice.step import OwnSteps
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition
+from bridge.model.cycle.conditions import Hold, LeaseCondition
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import VAULT_AWAY, Reason, State
 from bridge.model.swarm.view import grouped
 from bridge.model.text.times import timestamp
@@ -32,13 +33,6 @@ _AT_ONCE = -inf
 _NEVER = inf
 _MOST_NAMED = 5
 _HOUR = 3600.0
-
-
-def expiry_alarms(
-    generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
-) -> Decision:
-    """Return an alarm for each service that the cycle's other decisions leave in danger."""
-    return alarms_of(deadlines_of(generations, decided, context), decided, context)
 
 
 def alarms_of(deadlines: Sequence[Deadline], decided: Decision, context: Context) -> Decision:
@@ -156,31 +150,10 @@ def _shown_end(deadline: Deadline, context: Context) -> float | None:
     return ends // 60 * 60  # it may be shown for weeks, and each new text is written to Vault
 
 
-# --- Conditions -----------------------------------------------------------------------------------
+# --- Findings -------------------------------------------------------------------------------------
 
 
-def with_deadlines(
-    conditions: Iterable[Condition],
-    deadlines: Sequence[Deadline],
-    holds: Iterable[Hold],
-    context: Context,
-) -> Iterator[Condition]:
-    """Yield the conditions with their alarm, their deadline, and whether a credential is lost."""
-    by_secret = grouped((deadline.secret, deadline) for deadline in deadlines)
-    alarms = {hold.secret: hold for hold in holds if hold.reason == Reason.LEASE_ENDING}
-    outages = dict(_outages(deadlines, alarms, context))
-    for condition in conditions:
-        result = condition
-        if own := by_secret.get(condition.name):
-            result = _with_times(result, own, context)
-        if alarm := alarms.get(condition.name):
-            result = _with_alarm(result, alarm)
-        elif outages:
-            result = _with_outage(result, outages)
-        yield result
-
-
-def _outages(
+def services_in_outage(
     deadlines: Iterable[Deadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
     """Yield each service whose credential may have expired in an outage, with its reason."""
@@ -206,25 +179,27 @@ def with_first_expiry(errors: Seen, deadlines: Iterable[Deadline], context: Cont
     return {EVERYTHING: replace(outage, message=message)}
 
 
-def _with_outage(condition: Condition, outages: Mapping[str, Reason]) -> Condition:
-    """Name Vault's outage as the cause, if it may have cost a failing service another secret."""
-    for service in condition.services:
-        if service.state == State.DEGRADED and service.name in outages:
-            return replace(condition, cause=outages[service.name])
-    return condition
+def has_lost_credential(deadlines: Iterable[Deadline]) -> bool:
+    """Return whether a service has a credential that no longer works."""
+    return any(deadline.service and deadline.lifetime.is_over for deadline in deadlines)
 
 
-def _with_times(condition: Condition, own: Sequence[Deadline], context: Context) -> Condition:
-    lost = any(deadline.service and deadline.lifetime.is_over for deadline in own)
-    is_removed = condition.name in context.unmapped
-    # An entry that is only renamed has no deadline.
-    staying = (d for d in own if not d.is_leaving and (d.obstacle or not is_removed))
-    first_end = min(filter(None, (_shown_end(d, context) for d in staying)), default=None)
-    leases = condition.leases
-    if is_removed:
-        by_number = {d.generation.mirror.identity.version: d for d in own}
-        leases = tuple(_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
-    return replace(condition, lost=lost, deadline=None if lost else first_end, leases=leases)
+def first_expiry(deadlines: Iterable[Deadline], context: Context) -> float | None:
+    """Return when the first credential expires that its holder is not leaving; None if unknown."""
+    times = []
+    for deadline in deadlines:
+        is_only_renamed = deadline.secret in context.unmapped and not deadline.obstacle
+        if not (deadline.is_leaving or is_only_renamed):
+            times.append(_shown_end(deadline, context))
+    return min(filter(None, times), default=None)
+
+
+def leases_of_removed_entry(
+    leases: Iterable[LeaseCondition], deadlines: Iterable[Deadline]
+) -> tuple[LeaseCondition, ...]:
+    """Return the leases of a secret that has left the configuration, as a status shows them."""
+    by_number = {d.generation.mirror.identity.version: d for d in deadlines}
+    return tuple(_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
 
 
 def _of_removed_entry(lease: LeaseCondition, deadline: Deadline | None) -> LeaseCondition:
@@ -239,19 +214,19 @@ def _of_removed_entry(lease: LeaseCondition, deadline: Deadline | None) -> Lease
     return lease if lifetime.failure else replace(lease, hard_end=lifetime.ends)
 
 
-def _with_alarm(condition: Condition, alarm: Hold) -> Condition:
-    """Report an expiring credential before any other hold; only a failure is worse."""
-    if alarm.cause == Reason.UNMAPPED:
-        steps = OwnSteps(Reason.UNMAPPED, "", alarm.steps)
-        condition = replace(condition, cause=Reason.UNMAPPED, own_steps=(steps,))
-    if alarm.cause in VAULT_AWAY:
-        is_guess = condition.deadline is None and not condition.lost
-        if is_guess and condition.reason in VAULT_AWAY:
-            return condition  # only the outage is certain
-        # Tasks may fail for that very reason, and nothing else helps until Vault is back.
-        condition = replace(condition, cause=alarm.cause)
-    elif condition.state == State.DEGRADED:
-        return condition
-    # `LeaseVanished` says more than the alarm, and is the documented reason for a pipeline's lease.
-    reason = Reason.LEASE_VANISHED if alarm.cause == Reason.LEASE_VANISHED else alarm.reason
-    return replace(condition, state=State.HELD, reason=reason, message=alarm.message)
+def alarm_finding(
+    alarm: Hold, deadlines: Sequence[Deadline], context: Context, *, is_only_outage: bool
+) -> StatusFinding:
+    """Return the finding for a secret's alarm.
+
+    Args:
+        is_only_outage: Whether the secret is held for an outage of Vault, and no service fails.
+    """
+    if alarm.cause == Reason.LEASE_VANISHED:
+        # That says more than the alarm, and is the documented reason for a pipeline's lease.
+        alarm = replace(alarm, reason=Reason.LEASE_VANISHED)
+    if alarm.cause not in VAULT_AWAY:
+        return alarm.as_finding(Rank.EXPIRES, State.HELD)
+    is_guess = first_expiry(deadlines, context) is None and not has_lost_credential(deadlines)
+    rank = Rank.MAY_EXPIRE if is_guess and is_only_outage else Rank.EXPIRES_IN_OUTAGE
+    return alarm.as_finding(rank, State.HELD)

@@ -1,8 +1,6 @@
-"""The conditions of a service that do not come from an open rollout."""
+"""The findings on a service that do not come from an open rollout."""
 
 from __future__ import annotations
-
-from dataclasses import replace
 
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
@@ -16,6 +14,8 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
@@ -25,14 +25,13 @@ from bridge.model.text.engine_phrases import cause_of_failure
 
 
 def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
-    """Set a secret's first condition, and add its notices, from the spec alone."""
-    files = binding.files
-    state, reason, message = State.SYNCED, Reason.UP_TO_DATE, ""
-    if binding.swap:
-        state, reason = State.ROLLING, Reason.NEW_VERSION  # a hold or the update will say more
-    elif files.changes:
-        reason, message = Reason.FIELDS_CHANGED, f"{', '.join(files.changes)} with the next roll"
-        rollout.notices.append(binding.held(reason, message))
+    """Add the findings and notices that follow from the spec alone."""
+    name, files = binding.name, binding.files
+    if files.changes and not binding.swap:
+        message = f"{', '.join(files.changes)} with the next roll"
+        notice = binding.held(Reason.FIELDS_CHANGED, message)
+        rollout.notices.append(notice)
+        rollout.add(notice.as_finding(Rank.FIELDS_CHANGED, State.SYNCED))
     if files.shared and (files.changes or files.adds) and not binding.hold:
         rollout.notices.append(binding.held(Reason.FIELDS_SHARED, files.shared))
     if binding.ends:
@@ -40,12 +39,13 @@ def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
 
     if binding.wanted is None or not (binding.current or binding.swap):
         # There is no version to give the service, so it is not synced.
-        if hold := binding.target.hold or binding.hold:
-            state, reason = State.HELD, hold.reason
-        else:
-            state, reason = State.ROLLING, Reason.NEW_VERSION
         message = "" if binding.current else "it has no version yet"
-    rollout.report(binding.name, state, reason, message)
+        if hold := binding.target.hold or binding.hold:
+            rollout.report(name, State.HELD, hold.reason, message, rank=Rank.CHANGE_DUE)
+        else:
+            rollout.report(name, State.ROLLING, Reason.NEW_VERSION, message, rank=Rank.CHANGE_DUE)
+    elif binding.swap:
+        rollout.report(name, State.ROLLING, Reason.NEW_VERSION, rank=Rank.CHANGE_DUE)
 
 
 def report_health(rollout: ServiceRollout) -> None:
@@ -93,9 +93,8 @@ def report_job_at_zero(rollout: ServiceRollout) -> None:
         _report_unhealthy(rollout, message, steps_to_run(service, swarm))
     elif note := left_at_zero(service, swarm):
         steps = steps_to_run(service, swarm)
-        for name, condition in rollout.conditions.items():
-            if condition.reason == Reason.UP_TO_DATE:
-                rollout.report(name, condition.state, condition.reason, note, steps)
+        for name in rollout.bindings:
+            rollout.report(name, State.SYNCED, Reason.UP_TO_DATE, note, steps)
 
 
 def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
@@ -119,8 +118,11 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
         if version.secret in last or not version.good or rollout.bindings[version.secret].has_ended:
             message = error + hint + _unproven_note(rollout, version)
             rollout.report(version.secret, State.DEGRADED, reason, message, steps)
-        elif rollout.conditions[version.secret].state == State.SYNCED:  # else a change is due
-            rollout.report(version.secret, State.SYNCED, reason, f"it is unhealthy{hint}")
+        else:
+            rank = Rank.FAILS_ON_OTHER_SECRET
+            rollout.report(
+                version.secret, State.SYNCED, reason, f"it is unhealthy{hint}", rank=rank
+            )
 
 
 def _changed_last(rollout: ServiceRollout) -> set[str]:
@@ -151,9 +153,10 @@ def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
     That happens without an open rollout if a deploy has brought the version.
     """
     service, name, version = rollout.service, binding.name, binding.current
-    condition = rollout.conditions[name]
-    if version is None or condition.state != State.SYNCED or service.reruns:
+    if version is None or service.reruns:
         return
+    if not rollout.is_synced(name):
+        return  # a rollout or a failure explains such tasks
     live = (task for task in rollout.observed.tasks if task.live and not task.ghost)
     behind = [task for task in live if version.id not in task.secret_ids]
     if not behind:
@@ -170,32 +173,50 @@ def report_tasks_behind(rollout: ServiceRollout, binding: Binding) -> None:
 
 
 def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report that the newest version is quarantined; a failure after a rollback comes first."""
-    name, target, service_id = binding.name, binding.target, rollout.service.id
-    mark = target.mirrors[0].aside_for(service_id) if target.mirrors else None
+    """Report that the newest version is quarantined for a service."""
+    target, service = binding.target, rollout.service
+    mark = target.mirrors[0].aside_for(service.id) if target.mirrors else None
     if mark is None:
         return
-    newest, condition = target.mirrors[0], rollout.conditions[name]
-    message = f"{newest.docker_name} is set aside: {mark.why}"
-    if mark.by in FAILURES:
-        message = _failure_message(rollout, binding, newest, mark.why)
+    newest = target.mirrors[0]
     if binding.current == newest and not binding.swap:
         _report_failed_rollback(rollout, binding)
-    elif mark.by != By.OPERATOR:
-        rollout.report(name, State.DEGRADED, REASONS[mark.by], message)
-        if mark.by in FAILURES and service_id in newest.asides:
-            error = cause_of_failure(mark.why) if _is_back(rollout, binding, newest) else ""
-            rollout.conditions[name] = replace(rollout.conditions[name], is_named=True, error=error)
-    elif condition.state != State.DEGRADED and not rollout.service.torn:
-        rollout.hold(binding.held(Reason.SET_ASIDE, message))
+        return
+    message = f"{newest.docker_name} is set aside: {mark.why}"
+    if mark.by == By.OPERATOR:
+        _report_operators_rollback(rollout, binding, message)
+        return
+    if mark.by in FAILURES:
+        message = _failure_message(rollout, binding, newest, mark.why)
+    has_failed_here = mark.by in FAILURES and service.id in newest.asides
+    has_recovered = has_failed_here and _is_back(rollout, binding, newest)
+    finding = StatusFinding(
+        rank=Rank.VERSION_FAILED,
+        secret=binding.name,
+        service=service.name,
+        state=State.DEGRADED,
+        reason=REASONS[mark.by],
+        message=message,
+        is_named=has_failed_here,
+        error=cause_of_failure(mark.why) if has_recovered else "",
+    )
+    rollout.add(finding)
+
+
+def _report_operators_rollback(rollout: ServiceRollout, binding: Binding, message: str) -> None:
+    hold = binding.held(Reason.SET_ASIDE, message)
+    rollout.holds.append(hold)
+    if rollout.service.torn:
+        return  # `rollback --wait` would take the finding for success, and the tasks are unknown
+    rollout.add(hold.as_finding(Rank.SET_ASIDE))
+    failure = rollout.failure_on(binding.name)
+    if failure is None:
         _report_failed_rollback(rollout, binding)
-    else:
-        # Keep the condition: it reports a failure, or an inconsistent read may be hiding one.
-        rollout.holds.append(binding.held(Reason.SET_ASIDE, message))
-        if condition.reason == Reason.SERVICE_UNHEALTHY:
-            text = f"{condition.message}; {message}"
-            steps = (*undo_steps(target, service_id), *USUAL_STEPS[condition.reason])
-            rollout.report(name, State.DEGRADED, condition.reason, text, steps)
+    elif failure.reason == Reason.SERVICE_UNHEALTHY:
+        text = f"{failure.message}; {message}"
+        steps = (*undo_steps(binding.target, rollout.service.id), *USUAL_STEPS[failure.reason])
+        rank = Rank.FAILS_AFTER_ROLLBACK
+        rollout.report(binding.name, State.DEGRADED, failure.reason, text, steps, rank=rank)
 
 
 def _is_back(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
@@ -248,4 +269,5 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
         if current == target.before_rollback(service_id):
             text += " again"
             steps = (Step("undo the rollback", Command("resume")),)
-        rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps)
+        rank = Rank.VERSION_FAILED
+        rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)

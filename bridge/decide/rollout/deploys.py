@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.outlook import Outlook, is_blocked, outlook_of
 from bridge.decide.rollout.records import was_sent_back
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.decide.versions.aliases import Aliases, services_naming
 from bridge.decide.versions.use import untried_by
-from bridge.model.reasons import Family, Reason, State
+from bridge.model.reasons import Reason
 
 
 def gather_for_switch(name: str, aliases: Aliases, users: Sequence[ServiceRollout]) -> None:
@@ -44,8 +45,9 @@ def _blocks_switch(rollout: ServiceRollout, name: str, aliases: Aliases) -> bool
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    is_blocked = rollout.conditions[name].reason.family == Family.BLOCKED
-    return is_blocked or rollout.context.swarm.no_node_for(rollout.service) is not None
+    if is_blocked(rollout, name):
+        return True
+    return rollout.context.swarm.no_node_for(rollout.service) is not None
 
 
 def _naming_outdated(rollouts: Sequence[ServiceRollout], aliases: Aliases) -> list[ServiceRollout]:
@@ -103,11 +105,11 @@ def _blocking_services(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
 ) -> list[str]:
     """Return the names of the services that keep the switch from happening by itself."""
-    states = {other.service.name: other.conditions[name].state for other in others}
-    held = [service for service, state in states.items() if state in (State.HELD, State.DEGRADED)]
-    if held:
-        return sorted(held)
-    if State.ROLLING in states.values() or any(_is_ready(other, name) for other in others):
+    outlooks = {other.service.name: outlook_of(other, name) for other in others}
+    stuck = [service for service, outlook in outlooks.items() if outlook == Outlook.STUCK]
+    if stuck:
+        return sorted(stuck)
+    if Outlook.ADVANCING in outlooks.values() or any(_is_ready(other, name) for other in others):
         return []
     binding = rollout.bindings[name]
     if binding.wanted is None or binding.wanted.good:

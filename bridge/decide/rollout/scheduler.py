@@ -11,6 +11,7 @@ from bridge.decide.rollout.waves import waves_for
 from bridge.decide.services.observed import is_own
 from bridge.model.configuration.desired import wave_of
 from bridge.model.cycle.actions import Chain, RollService, rolled_service
+from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
@@ -151,12 +152,13 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         scales_to_zero=scales_to_zero,
     )
     if backoff := backoff_of(action, rollout.context):
-        rollout.hold(trying_again(rollout.ready[0].name, service.name, backoff))
+        rollout.hold_change(trying_again(rollout.ready[0].name, service.name, backoff))
         return ()
     verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
     for swap in action.swaps:
         destination = swap.to_names or f"a spec without {swap.secret}"
-        rollout.report(swap.secret, State.ROLLING, reason, f"{verb} to {destination}")
+        message = f"{verb} to {destination}"
+        rollout.report(swap.secret, State.ROLLING, reason, message, rank=Rank.UPDATE_SENT)
     return (*write_ahead(rollout), action)
 
 
@@ -165,7 +167,7 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
     if rollout.rolls_back:
         blocked = any(b.current and b.current.is_blocked_for(rollout.service.id) for b in ready)
         what = "cannot be started" if blocked else "is set aside"
-        why = next(binding.back for binding in ready if binding.back)
+        why = next(filter(None, (binding.rollback_reason for binding in ready)))
         return Reason.GOING_BACK, f"its version {what}: {why}"
     if ready[0].alone:
         return Reason.TRIED_ALONE, "its failure may have had another cause, so it is tried alone"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
@@ -14,6 +14,8 @@ from bridge.model.advice.step import (
 )
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.findings import StatusFinding, leading
+from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Family, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
@@ -53,8 +55,8 @@ class ServiceRollout:
         notices: Added by ``assess`` for file fields and templates, and by ``admit`` and
             ``hold_later_waves`` through ``add_forced_notice``.
         wake: The times at which the decision may change without an event. Added by ``assess``.
-        conditions: By the secret's name. ``assess`` sets one for each binding; every later step may
-            replace it through ``report``.
+        findings: By the secret's name. Every step adds its own, and none changes another's.
+        conditions: A view of each secret's leading finding, for programs.
     """
 
     service: Service
@@ -72,9 +74,16 @@ class ServiceRollout:
     holds: list[Hold] = field(default_factory=list)
     notices: list[Hold] = field(default_factory=list)
     wake: list[float] = field(default_factory=list)
-    conditions: dict[str, ServiceCondition] = field(default_factory=dict)
+    findings: dict[str, list[StatusFinding]] = field(init=False)
+    conditions: Mapping[str, ServiceCondition] = field(default_factory=dict)
     is_counted: bool = False
     queued: tuple[int, ...] | None = None
+
+    def __post_init__(self) -> None:
+        self.findings = {name: [] for name in self.bindings}
+        for name, given in self.conditions.items():
+            self.report(name, given.state, given.reason, given.message, given.steps)
+        self.conditions = _LeadingFindings(self.bindings, self.findings)
 
     @property
     def versions(self) -> list[SecretVersion]:
@@ -119,7 +128,7 @@ class ServiceRollout:
     @property
     def rolls_back(self) -> bool:
         """Whether the next update is a rollback."""
-        return any(binding.back for binding in self.ready)
+        return any(binding.is_rollback for binding in self.ready)
 
     @property
     def overdue_at(self) -> float:
@@ -136,41 +145,73 @@ class ServiceRollout:
         wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
         return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
 
+    def add(self, finding: StatusFinding) -> None:
+        """Add a finding on the service."""
+        self.findings[finding.secret].append(finding)
+
     def report(
-        self, secret: str, state: State, reason: Reason, message: str = "", steps: Steps = ()
+        self,
+        secret: str,
+        state: State,
+        reason: Reason,
+        message: str = "",
+        steps: Steps = (),
+        *,
+        rank: Rank | None = None,
     ) -> None:
-        """Set the condition of one secret, replacing any earlier one."""
-        current = self.bindings[secret].current
-        version = current.identity.version if current else None
-        self.conditions[secret] = ServiceCondition(
-            name=self.service.name,
-            version=version,
+        """Add a finding on one secret; by default with the usual rank of its state and reason."""
+        finding = StatusFinding(
+            rank=rank or _usual_rank(state, reason),
+            secret=secret,
+            service=self.service.name,
             state=state,
             reason=reason,
             message=message,
             steps=steps,
         )
+        self.add(finding)
+
+    def failure_on(self, secret: str) -> StatusFinding | None:
+        """Return the leading failure that was found with regard to a secret, if any."""
+        failures = [each for each in self.findings[secret] if each.state == State.DEGRADED]
+        return leading(failures) if failures else None
+
+    def is_synced(self, secret: str) -> bool:
+        """Return whether nothing but warnings was found with regard to a secret."""
+        return all(finding.state == State.SYNCED for finding in self.findings[secret])
 
     def hold(self, hold: Hold) -> None:
-        """Add a hold, and report it unless that would hide missing tasks or a crash loop."""
+        """Add and report a hold on the present rollout."""
         self.holds.append(hold)
-        present = self.conditions[hold.secret]
-        is_failing = self.status.lacks_tasks or self._would_hide_loop(hold)
-        if not (is_failing and present.state == State.DEGRADED):
-            state = State.ROLLING if hold.waits else State.HELD
-            self.report(hold.secret, state, hold.reason, hold.message)
-        elif self.service.is_job and not hold.waits:
-            # Nothing rolls a failing job back, so its hold is what keeps a corrected value away.
+        self.add(hold.as_finding(Rank.ROLLOUT_HELD))
+
+    def hold_change(self, hold: Hold) -> None:
+        """Add and report a hold on the next update."""
+        self.holds.append(hold)
+        if not self._is_down_during(hold):
+            self.add(hold.as_finding(Rank.CHANGE_HELD))
+            return
+        self.add(hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN))
+        failure = self.failure_on(hold.secret)
+        if failure and self.service.is_job and not hold.waits:
+            message = f"{failure.message}; {hold.message}"
             self.report(
-                hold.secret, present.state, hold.reason, f"{present.message}; {hold.message}"
+                hold.secret, State.DEGRADED, hold.reason, message, rank=Rank.FAILING_JOB_HELD
             )
 
-    def _would_hide_loop(self, hold: Hold) -> bool:
-        if hold.waits or not self.observed.crashing:
+    def _is_down_during(self, hold: Hold) -> bool:
+        """Return whether the service cannot be counted on to run while a hold lasts."""
+        if self.status.lacks_tasks:
+            return True
+        if hold.waits and hold.reason.family != Family.GATE:
+            return False  # all tasks are up, and the change follows shortly
+        if self.service.desired_tasks and any(b.dangling for b in self.bindings.values()):
+            return True  # no new task can start
+        if not self.observed.crashing:
             return False
         if hold.reason.family != Family.BLOCKED:
-            return True
-        # A block tells why tasks do not start, and has the step for that.
+            return True  # it is between two crashes
+        # With `start-first`, the old tasks stay up while nodes refuse one new task after another.
         loop = self.history.failure_loop(self.context.now)
         return loop is not None and not loop.latest.refused
 
@@ -179,13 +220,13 @@ class ServiceRollout:
         held = {hold.secret: hold for hold in holds}
         self.ready = [binding for binding in self.ready if binding.name not in held]
         for hold in held.values():
-            self.hold(hold)
+            self.hold_change(hold)
 
     def add_forced_notice(self, binding: Binding, despite: str) -> None:
         """Announce that an urgent change overrides a hold, which ``despite`` describes."""
-        if not binding.urgent:
+        if not binding.is_expiring:
             return  # only an expiry is announced
-        message = f"{binding.urgent}, so it is rolled though {despite}"
+        message = f"{binding.expiry_reason}, so it is rolled though {despite}"
         self.notices.append(binding.held(Reason.FORCED_BY_EXPIRY, message))
 
     def forces(self, binding: Binding, despite: str) -> bool:
@@ -195,4 +236,42 @@ class ServiceRollout:
         then call ``add_forced_notice``.
         """
         self.add_forced_notice(binding, despite)
-        return bool(binding.urgent)
+        return binding.is_expiring
+
+
+def _usual_rank(state: State, reason: Reason) -> Rank:
+    if state == State.SYNCED:
+        return Rank.REMARK
+    if state == State.ROLLING:
+        return Rank.PROGRESS
+    if state == State.HELD:
+        return Rank.ROLLOUT_HELD
+    if reason == Reason.SERVICE_UNHEALTHY:
+        return Rank.UNHEALTHY
+    return Rank.UNPLACED if reason.family == Family.BLOCKED else Rank.VERDICT
+
+
+@dataclass(slots=True, eq=False)
+class _LeadingFindings(Mapping[str, ServiceCondition]):
+    bindings: Mapping[str, Binding]
+    findings: Mapping[str, list[StatusFinding]]
+
+    def __getitem__(self, secret: str) -> ServiceCondition:
+        binding = self.bindings[secret]
+        shown = leading(self.findings[secret])
+        return ServiceCondition(
+            name=binding.service.name,
+            version=binding.current.identity.version if binding.current else None,
+            state=shown.state,
+            reason=shown.reason,
+            message=shown.message,
+            is_named=shown.is_named,
+            error=shown.error,
+            steps=shown.steps,
+        )
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.findings)
+
+    def __len__(self) -> int:
+        return len(self.findings)

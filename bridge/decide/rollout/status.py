@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 
 from bridge.decide.context import Context
 from bridge.decide.rollout import conditions, placement, records, verdict
@@ -30,7 +31,7 @@ _Changes = Sequence[SecretChange]
 
 
 def assess(service: Service, bindings: Mapping[str, Binding], context: Context) -> ServiceRollout:
-    """Return a service with its status and conditions, and the verdict on any failure."""
+    """Return a service with its status and findings, and the verdict on any failure."""
     changes = _open_changes(service, bindings)
     observed = observe(service, context, baseline_expires=_baseline_expires(changes, bindings))
     status = RolloutStatus(
@@ -86,7 +87,7 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
     """Return the reason to report for each secret that must be rolled back after a failure."""
     reasons = {}
     for binding in bindings.values():
-        if not (binding.current and binding.back and binding.swap):
+        if not (binding.current and binding.is_rollback and binding.swap):
             continue
         quarantine = binding.current.aside_for(binding.service.id)
         if quarantine and quarantine.by in FAILURES:
@@ -103,7 +104,9 @@ def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
         if not binding.swap:
             conditions.report_quarantine(rollout, binding)  # it is stored, so it is still known
     # An open rollout goes on counting towards max_in_flight, unless its rollback is due (I7).
-    in_flight = any(not rollout.bindings[change.secret].back for change in rollout.status.changes)
+    in_flight = any(
+        not rollout.bindings[change.secret].is_rollback for change in rollout.status.changes
+    )
     return replace(rollout.status, in_flight=in_flight)
 
 
@@ -123,7 +126,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
         phase = _phase_without_rollout(rollout, deferred)
         status = replace(rollout.status, phase=phase, in_flight=_is_unrecorded_rollback(rollout))
 
-    # Read the health first: reporting a quarantine may replace the condition that shows it.
+    # Tasks that are only behind their spec, as found below, do not make a service unhealthy.
     unhealthy = _reports_any(rollout, Reason.SERVICE_UNHEALTHY)
     placement.report_unplaced(rollout)
     for binding in rollout.bindings.values():
@@ -174,7 +177,8 @@ def _is_unrecorded_rollback(rollout: ServiceRollout) -> bool:
 
 
 def _reports_any(rollout: ServiceRollout, *reasons: Reason) -> bool:
-    return any(condition.reason in reasons for condition in rollout.conditions.values())
+    findings = chain.from_iterable(rollout.findings.values())
+    return any(finding.reason in reasons for finding in findings)
 
 
 def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase:
@@ -230,7 +234,7 @@ def _is_recovering(rollout: ServiceRollout) -> bool:
 def _resting_phase(rollout: ServiceRollout) -> Phase:
     """Return the phase of a service that has no open or deferred rollout, and no update."""
     bindings = rollout.bindings.values()
-    if any(binding.back and not binding.swap for binding in bindings):
+    if any(binding.is_rollback and not binding.swap for binding in bindings):
         return Phase.FAILED  # it must leave a version, and has no rollback target
     if _reports_any(rollout, Reason.BAKING, Reason.VERIFYING):
         return Phase.BAKING  # on a candidate that a stack deploy gave it
@@ -246,13 +250,13 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     rollback may be paused, and it excuses no other failure.
     """
     status, bindings = rollout.status, rollout.bindings
-    leaving = {name for name, binding in bindings.items() if binding.back and binding.swap}
+    leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
     if not staying:
         in_flight = _rejected_update_goes_on(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
 
-    forward = [change for change in staying if not bindings[change.secret].back]
+    forward = [change for change in staying if not bindings[change.secret].is_rollback]
     if not forward:
         return _judge_without_rollback_target(rollout, staying)
     if rollout.service.is_job:
@@ -370,7 +374,7 @@ def _record_blocked(
     if hindrance.up < service.desired_tasks:
         # Tasks are missing, so the service's other secrets must not look synced.
         for version in rollout.versions:
-            if rollout.conditions[version.secret].state == State.SYNCED:
+            if rollout.is_synced(version.secret):
                 rollout.report(version.secret, State.HELD, hindrance.reason, hindrance.why)
 
     notes_before = len(rollout.notes)

@@ -9,6 +9,7 @@ from bridge.decide.rollout.damage import Damage
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.step import Command, Shell, Step
 from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Family, Reason, State
 
 _LIFTING_STEPS = {
@@ -52,12 +53,12 @@ def report_held_failure(rollout: ServiceRollout) -> None:
         hold = _hold_of(binding, rollout)
         if hold and hold.waits and hold.reason.family != Family.GATE:
             continue  # the change follows shortly
-        is_gated = hold is not None and keeps_cure_away(hold)
+        is_gated = hold is not None and withholds_update(hold)
         if is_gated or (binding.damage and not binding.target.create):
-            _degrade(rollout, binding, failure, hold)
+            _report_unrepaired(rollout, binding, failure, hold)
 
 
-def keeps_cure_away(hold: Hold) -> bool:
+def withholds_update(hold: Hold) -> bool:
     """Return whether a hold keeps a change from a service until somebody takes the hold's step."""
     if not hold.service:
         return False
@@ -81,9 +82,11 @@ def _failure(rollout: ServiceRollout) -> str | None:
     return None
 
 
-def _degrade(rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold | None) -> None:
-    present = rollout.conditions[binding.name]
-    if present.state == State.DEGRADED:
+def _report_unrepaired(
+    rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold | None
+) -> None:
+    present = rollout.failure_on(binding.name)
+    if present:
         if present.reason != Reason.SERVICE_UNHEALTHY:
             return  # a verdict on a version says more
         failure = present.message
@@ -93,7 +96,14 @@ def _degrade(rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold
     if hold and hold.message != failure:
         parts.append(f"its update is held: {hold.message}")
     message = "; ".join(parts)
-    rollout.report(binding.name, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, present.steps)
+    rollout.report(
+        binding.name,
+        State.DEGRADED,
+        Reason.SERVICE_UNHEALTHY,
+        message,
+        present.steps if present else (),
+        rank=Rank.UNREPAIRED,
+    )
     if hold is None or hold.reason not in _LIFTING_STEPS:
         return
     if hold.reason == Reason.DRIFTED and hold.until:

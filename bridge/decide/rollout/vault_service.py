@@ -91,7 +91,7 @@ def _is_being_tried(version: SecretVersion, service: Service, context: Context) 
 
 def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
     """Hold any secret's change, even that of an expiring credential: each would restart Vault."""
-    if binding.back or binding.lost:
+    if binding.is_rollback or binding.lost:
         return binding  # Vault may not start at all without this change
     if binding.hold or _was_requested(binding, sealing):
         return binding

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.placement import cannot_try
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_own
@@ -23,7 +24,8 @@ from bridge.decide.services.trials import lacks_only_a_whole_run
 from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
 from bridge.model.cycle.actions import rolled_service
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Reason, State
+from bridge.model.cycle.findings import leading
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 
 
@@ -147,8 +149,8 @@ def _front(
     if len(pending) > 1:
         why += f" and {len(pending) - 1} more"
     if stuck:
-        condition = example.conditions[name]
-        cause = f"{condition.reason}: {condition.message}".removesuffix(": ")
+        finding = leading(example.findings[name])
+        cause = f"{finding.reason}: {finding.message}".removesuffix(": ")
         why += f" ({cause})"
     return _Front(first, waits=not stuck, why=why)
 
@@ -167,5 +169,5 @@ def _has_passed(rollout: ServiceRollout, version: SecretVersion) -> bool:
 
 
 def _is_advancing(rollout: ServiceRollout, name: str) -> bool:
-    rolling = rollout.conditions[name].state == State.ROLLING
-    return rolling or any(binding.name == name for binding in rollout.ready)
+    is_ready = any(binding.name == name for binding in rollout.ready)
+    return is_ready or outlook_of(rollout, name) == Outlook.ADVANCING

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 
 from bridge.model.advice.step import OwnSteps, Setting, Steps
 from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import Unchecked
 from bridge.model.reasons import Reason, State
@@ -39,6 +41,20 @@ class Hold:
     steps: Steps = ()
     next_read: float | None = None
 
+    def as_finding(self, rank: Rank, state: State | None = None) -> StatusFinding:
+        """Return the hold as a finding; by default ``Rolling`` if it waits, and else ``Held``."""
+        if state is None:
+            state = State.ROLLING if self.waits else State.HELD
+        return StatusFinding(
+            rank=rank,
+            secret=self.secret,
+            service=self.service or None,
+            state=state,
+            reason=self.reason,
+            message=self.message,
+            cause=self.cause,
+        )
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceCondition:
@@ -55,6 +71,7 @@ class ServiceCondition:
         is_named: Whether the message names the service already.
         error: The cause of a failure alone, once the service is back on its former version.
         steps: The next steps, where the usual ones for the reason do not fit.
+        outranked: The other findings on the service, in the order of ``Rank``.
     """
 
     name: str
@@ -69,6 +86,7 @@ class ServiceCondition:
     is_named: bool = False
     error: str = ""
     steps: Steps = ()
+    outranked: tuple[StatusFinding, ...] = ()
 
     @property
     def message_with_name(self) -> str:
@@ -160,7 +178,7 @@ class Unrevoked:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Condition:
-    """The state of one secret: the worst state among its versions and services.
+    """The state of one secret: its leading finding, and the facts that reports need.
 
     Attributes:
         vault_version: Vault's current version, or the newest generation; None if Vault gave no
@@ -187,6 +205,7 @@ class Condition:
         futile: The commands that would be refused now, or would change nothing.
         configured: The keys that steps may advise, and that are set already.
         own_steps: The steps of its holds, notices and services that have their own.
+        outranked: The other findings on the whole secret, in the order of ``Rank``.
     """
 
     name: str
@@ -214,6 +233,7 @@ class Condition:
     futile: frozenset[str] = frozenset()
     configured: frozenset[Setting] = frozenset()
     own_steps: tuple[OwnSteps, ...] = ()
+    outranked: tuple[StatusFinding, ...] = ()
 
     @property
     def innermost(self) -> Reason:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from bridge import encode
-from bridge.decide.causes import with_failed_correction
+from bridge.decide.status.advice_facts import with_failed_correction
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.swarm.view import grouped

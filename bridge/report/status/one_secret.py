@@ -14,13 +14,14 @@ from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.history import Attempt, VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, grouped
 from bridge.model.text.times import largest_unit, moment
+from bridge.model.vault.view import NOT_ASKED
 from bridge.report.status.aliases import alias_lines, next_deploy_restarts
 from bridge.report.status.marks import marks_of
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import age, lease_words, state_of, tasks_of, unchecked_lines
-from bridge.report.terminal.rows import OF_STATE, print_table, print_words
+from bridge.report.terminal.rows import OF_STATE, few, print_table, print_words
 
 _NAMED_IN = {
     AskedBy.FILE: "the configuration",
@@ -71,7 +72,8 @@ def print_one(
     """
     versions = swarm.mirrors_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
-    for line in (*detail_lines(condition, holds), *unchecked_lines([condition])):
+    details = list(detail_lines(condition, holds))
+    for line in (*details, *unchecked_lines([condition])):
         print_words(line, console)
     print_words("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"
@@ -79,6 +81,7 @@ def print_one(
     print_words("", console)
     print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
+        "Also found": _outranked_lines(condition, "\n".join(details)),
         "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
         "Rolls": _roll_lines(versions, swarm),
         "Marks": list(map(str, marks_of(condition.name, versions, swarm))),
@@ -91,6 +94,19 @@ def print_one(
             print_words(title, console, style="bold")
         for line in lines:
             print_words(f"  {line}", console)
+
+
+def _outranked_lines(condition: Condition, printed: str) -> list[str]:
+    """Return the findings that the status does not lead with, unless ``printed`` quotes them."""
+    findings = list(condition.outranked)
+    for service in condition.services:
+        findings += service.outranked
+    new = (f for f in findings if f.message not in printed and f.message != NOT_ASKED.message)
+    lines = []
+    for (message, reason), alike in grouped(((f.message, f.reason), f) for f in new).items():
+        names = dict.fromkeys(finding.service or condition.name for finding in alike)
+        lines.append(f"{few(list(names))}: {message} ({reason})")
+    return lines
 
 
 def _engine_lines(condition: Condition, swarm: SwarmView) -> list[str]:

@@ -1,0 +1,46 @@
+"""Says whether a service gets to a secret's version by itself, for the rules that wait for it.
+
+The answer follows from all findings on the service. It does not depend on which of them a status
+shows, so a change in the order of ``Rank`` changes no action.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Family, State
+
+_HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
+
+
+class Outlook(Enum):
+    """The prospect of one service with regard to one secret."""
+
+    AT_REST = auto()
+    ADVANCING = auto()
+    STUCK = auto()  # it fails, or somebody must lift a hold
+
+
+def outlook_of(rollout: ServiceRollout, secret: str) -> Outlook:
+    """Return a service's prospect, by what the steps have found so far."""
+    findings = rollout.findings[secret]
+    kinds = {finding.rank for finding in findings}
+    states = {finding.state for finding in findings}
+    if Rank.UPDATE_SENT in kinds:
+        return Outlook.ADVANCING
+    if State.DEGRADED in states and Rank.CHANGE_HELD not in kinds:
+        return Outlook.STUCK  # unless it is up again, and only its next change is held
+    for finding in findings:
+        if finding.rank in _HELD_CHANGES:
+            # A change that only waits for its turn also ends a blocked rollout.
+            return Outlook.ADVANCING if finding.state == State.ROLLING else Outlook.STUCK
+    if State.HELD in states:
+        return Outlook.STUCK
+    return Outlook.ADVANCING if State.ROLLING in states else Outlook.AT_REST
+
+
+def is_blocked(rollout: ServiceRollout, secret: str) -> bool:
+    """Return whether a service's new tasks cannot start, whatever their version."""
+    return any(finding.reason.family == Family.BLOCKED for finding in rollout.findings[secret])

@@ -1,0 +1,165 @@
+"""The facts from which a secret's next steps follow, besides its cause.
+
+Every report takes its next step from these fields of a condition, and never from a message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import cache
+from typing import TypeVar
+
+from bridge.decide.context import Context
+from bridge.decide.services.unstarted import steps_for_block
+from bridge.decide.status.subject import Subject
+from bridge.decide.versions.approvals import approval_for
+from bridge.decide.versions.cautions import retry_moves_a_service
+from bridge.decide.versions.commands import former_of, is_rolled_back
+from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.target import Target
+from bridge.model.advice.step import ALIAS, BASE64URL, ROTATE_EVERY, Command, OwnSteps, Setting
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, Unrevoked
+from bridge.model.reasons import Family, Reason, State
+from bridge.model.stored.requests import Approval, Do
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+
+_Member = TypeVar("_Member", bound=Hashable)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class AdviceFacts:
+    """The fields of ``Condition`` that say which of the usual steps help."""
+
+    pause: str | None = None
+    futile: frozenset[str] = frozenset()
+    configured: frozenset[Setting] = frozenset()
+
+
+NO_ADVICE = AdviceFacts()
+
+
+def advice_facts(subject: Subject, swarm: SwarmView) -> AdviceFacts:
+    """Return a secret's pause, and the commands and keys that would not help it."""
+    target = subject.target
+    if target is None:
+        return NO_ADVICE
+    is_gated = any(hold.reason.family == Family.GATE for hold in subject.lasting_holds())
+    approvals = _futile_approvals(target, swarm) if is_gated else ()
+    return AdviceFacts(
+        pause=next((name for name in ("", subject.name) if name in swarm.pauses), None),
+        futile=_shared_set(*_futile_commands(target, swarm), *approvals),
+        configured=_shared_set(*configured_keys(target.secret)),
+    )
+
+
+def own_steps(
+    subject: Subject, services: Iterable[ServiceCondition], context: Context
+) -> tuple[OwnSteps, ...]:
+    """Return the steps that rules have found for a secret, in place of the usual ones."""
+    cases = []
+    if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
+        cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
+    holds = (*subject.holds, *subject.notices)
+    cases += [OwnSteps(hold.reason, hold.service, hold.steps) for hold in holds if hold.steps]
+    for reported in services:
+        steps = reported.steps
+        service = context.swarm.service_by_name.get(reported.name)
+        if service and reported.reason.family == Family.BLOCKED:
+            versions = context.swarm.mirrors_of(context.instance, subject.name)
+            steps = steps_for_block(service, versions, reported.message)
+        if steps:
+            cases.append(OwnSteps(reported.reason, reported.name, steps))
+    return tuple(dict.fromkeys(cases))
+
+
+def unusable_correction(secret: str, holds: Iterable[Hold]) -> Reason | None:
+    """Return why the next version of a failing secret cannot be mirrored, if its content is why.
+
+    Whoever misspells a field in the correction would else get the same advice again.
+    """
+    reasons = (hold.reason for hold in holds if hold.secret == secret and not hold.service)
+    return next((reason for reason in reasons if reason.family == Family.CONTENT), None)
+
+
+def with_failed_correction(condition: Condition, holds: Iterable[Hold]) -> Condition:
+    """Return a condition with that cause, for a command that has found further holds."""
+    if condition.state != State.DEGRADED or condition.cause:
+        return condition
+    return replace(condition, cause=unusable_correction(condition.name, holds))
+
+
+def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Unrevoked]:
+    """Yield the credentials whose revocation has failed."""
+    for hold in holds:
+        if hold.reason != Reason.REVOCATION_FAILED or hold.waits:
+            continue
+        version = swarm.mirror_by_id.get(hold.version_id)
+        if version and version.leased:
+            has_expired = hold.cause is None  # else Vault has refused to shorten or revoke it
+            yield Unrevoked(
+                version=version.identity.version,
+                user=version.leased.user,
+                serial=version.leased.serial,
+                lease=version.leased.lease if has_expired else "",
+                namespace=version.identity.source.namespace,
+            )
+
+
+@cache
+def _shared_set(*members: _Member) -> frozenset[_Member]:
+    """Return one object for equal sets: there are few of them, and each secret keeps one."""
+    return frozenset(members)
+
+
+def _futile_commands(target: Target, swarm: SwarmView) -> Iterator[Do]:
+    """Yield the commands that would be refused for a secret, or would change nothing."""
+    name, versions = target.secret.name, target.mirrors
+    pending = swarm.wishes.get(name)
+    is_withdrawn = bool(versions and target.deletion_of(versions[0]))
+    if is_withdrawn or not retry_moves_a_service(versions, swarm):
+        yield Do.RETRY
+    # The command goes by the labels, which may lag behind Vault's answers.
+    former = former_of(versions, pending, facts_of=target.facts_of)
+    if former is None or former != former_of(versions, pending):
+        yield Do.ROLLBACK
+    elif _is_newest_in_use(former, versions, swarm):
+        yield Do.ROLLBACK  # the newer version is held, or services have left it again
+    # During a pause, ``resume`` lifts only that.
+    if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
+        yield Do.RESUME
+    if not target.secret.leased or target.on_trial or swarm.wish_to(Do.ROTATE, name):
+        yield Do.ROTATE
+    if cannot_resync(target.secret):
+        yield Do.RESYNC
+
+
+def _is_newest_in_use(
+    version: SecretVersion, versions: Iterable[SecretVersion], swarm: SwarmView
+) -> bool:
+    return version == next((v for v in versions if v.id in swarm.services_by_secret), None)
+
+
+def _futile_approvals(target: Target, swarm: SwarmView) -> Iterator[str]:
+    """Yield the forms of ``approve`` that would find no version to approve."""
+    plain = Approval(version=0, created="", at="", why="", by="")
+    forms = {
+        Command("approve"): plain,
+        Command("approve", flag="all-waves"): replace(plain, all_waves=True),
+        Command("approve", flag="outside-windows"): replace(plain, outside_windows=True),
+    }
+    for command, terms in forms.items():
+        if approval_for(terms, target.mirrors, swarm) is None:
+            yield command.form
+
+
+def configured_keys(secret: DesiredSecret) -> Iterator[Setting]:
+    """Yield the settings that a step may advise, and that the secret has already."""
+    if secret.aliases:
+        yield ALIAS
+    if secret.lease.rotate_every is not None:
+        yield ROTATE_EVERY
+    if secret.content.decode == BASE64URL.value:
+        yield BASE64URL

@@ -1,0 +1,158 @@
+"""Traces the finding that a status shows to its innermost cause, from which the next step follows.
+
+A reason may only follow from another one: a credential expires because its issuer has run out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.expiry import first_expiry, has_lost_credential
+from bridge.decide.rollout.unrepaired import withholds_update
+from bridge.decide.status.advice_facts import unusable_correction
+from bridge.decide.status.findings import Findings
+from bridge.decide.status.subject import Subject
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.findings import StatusFinding, leading
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import NOBODY_AWAITED, Alert, Expiry, Family, Reason, State
+from bridge.model.vault.view import NOT_ASKED
+
+
+def cause_of(subject: Subject, findings: Findings, context: Context) -> Reason | None:
+    """Return the reason behind the finding that is shown; None if that is the innermost."""
+    shown = findings.shown
+    if shown.reason == Reason.UP_TO_DATE:
+        return None
+    for cause in _causes(subject, findings, context):
+        if cause not in (None, shown.reason):
+            return cause
+    return None
+
+
+def _causes(subject: Subject, findings: Findings, context: Context) -> Iterator[Reason | None]:
+    """Yield the answer of each rule, the most pressing first."""
+    shown = findings.shown
+    if subject.target and shown.state in (State.HELD, State.DEGRADED):
+        yield _why_no_working_value(subject, findings, context)
+    yield _failed_revocation(subject, shown)
+    if _unmanaged_alias(subject, shown):
+        yield Reason.ALIAS_UNMANAGED
+    if _repaired_deploys(subject, shown):
+        yield Reason.STALE_DEPLOY
+    yield _why_credential_expires(subject, findings)
+    if shown.state == State.DEGRADED:
+        yield unusable_correction(subject.name, subject.lasting_holds())
+
+
+def explained(message: str, subject: Subject, shown: StatusFinding) -> str:
+    """Return a message together with the deploys that have caused the finding."""
+    parts = [notice.message for notice in _repaired_deploys(subject, shown)]
+    parts.append(message)
+    if alias := _unmanaged_alias(subject, shown):
+        parts.append(alias.message)
+    return "; ".join(parts)
+
+
+def _unmanaged_alias(subject: Subject, shown: StatusFinding) -> Hold | None:
+    """Return the notice on an alias through which deploys bring a value that the bridge lacks."""
+    if shown.reason.family != Family.DEPLOY:
+        return None
+    return next(reversed(subject.notices_for(Reason.ALIAS_UNMANAGED)), None)
+
+
+def _repaired_deploys(subject: Subject, shown: StatusFinding) -> list[Hold]:
+    """Return the notices on stale deploys, if the present rollout only repairs one."""
+    if shown.state != State.ROLLING:
+        return []
+    if any(hold.reason == Reason.RELEASE_ROLLED_BACK for hold in subject.holds):
+        return []  # Swarm has undone the deploy, and that has its own steps
+    notices = subject.notices_for(Reason.STALE_DEPLOY)
+    return notices if any(notice.waits for notice in notices) else []
+
+
+def _why_no_working_value(subject: Subject, findings: Findings, context: Context) -> Reason | None:
+    shown = findings.shown
+    obstacle = _obstacle_to_new_value(subject, context)
+    inner = (obstacle.cause or obstacle.reason) if obstacle else None
+    # Services need another credential, so whatever keeps it from them comes first.
+    if has_lost_credential(subject.deadlines) or shown.reason == Reason.LEASE_ENDING:
+        if inner not in (None, Reason.WINDOW_CLOSED):
+            return inner
+        alarm = _first_alarm(subject)
+        if alarm and alarm.cause:
+            return alarm.cause
+    if shown.reason == Reason.SERVICE_UNHEALTHY:
+        return _why_tasks_fail(subject, findings)
+    # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
+    if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
+        return None
+    return inner if _asks_for_new_value(shown.reason) else None
+
+
+def _why_tasks_fail(subject: Subject, findings: Findings) -> Reason | None:
+    failing = {u.name for u in findings.users if leading(u.findings).state == State.DEGRADED}
+    for hold in subject.lasting_holds():
+        if hold.service in failing and withholds_update(hold):
+            return hold.reason
+    return Reason.LEASE_VANISHED if has_lost_credential(subject.deadlines) else None
+
+
+def _asks_for_new_value(reason: Reason) -> bool:
+    return reason.family == Family.FAILED or reason == Reason.CHANGED_MEANWHILE
+
+
+def _first_alarm(subject: Subject) -> Hold | None:
+    return next((h for h in subject.lasting_holds() if h.reason == Reason.LEASE_ENDING), None)
+
+
+def _failed_revocation(subject: Subject, shown: StatusFinding) -> Reason | None:
+    """Return why a revocation fails, which an intended hold such as a pause must not hide."""
+    if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NOBODY_AWAITED:
+        return None
+    for hold in subject.lasting_holds():
+        if hold.reason == Reason.REVOCATION_FAILED:
+            return hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
+    return None
+
+
+def _why_credential_expires(subject: Subject, findings: Findings) -> Reason | None:
+    if findings.shown.rank == Rank.EXPIRES_IN_OUTAGE:
+        return findings.shown.cause
+    if subject.alarm:
+        return Reason.UNMAPPED if subject.alarm.cause == Reason.UNMAPPED else None
+    # An outage of Vault may have cost a failing service the credential of another secret.
+    for user in findings.users:
+        if user.name in subject.outages and leading(user.findings).state == State.DEGRADED:
+            return subject.outages[user.name]
+    return None
+
+
+def shown_deadline(subject: Subject, context: Context) -> float | None:
+    """Return when the credential in use expires, if its replacement is held up."""
+    if not subject.deadlines or has_lost_credential(subject.deadlines):
+        return None
+    obstacle = _obstacle_to_new_value(subject, context)
+    if subject.target is None or _first_alarm(subject) or _blocks_until_expiry(obstacle):
+        return first_expiry(subject.deadlines, context)
+    return None
+
+
+def _obstacle_to_new_value(subject: Subject, context: Context) -> Hold | None:
+    """Return the lasting hold that keeps the next version from being mirrored or issued."""
+    target = subject.target
+    if target is None or target.hold is None or target.hold.waits:
+        return None
+    if context.vault.paths.get(target.secret.source) == NOT_ASKED:
+        return None  # nothing is known about Vault
+    return target.hold
+
+
+def _blocks_until_expiry(obstacle: Hold | None) -> bool:
+    if obstacle is None or obstacle.reason.expiry == Expiry.LIFTS:
+        return False
+    if obstacle.reason == Reason.ROLL_FAILED:
+        return False  # the next try comes before the expiry
+    # An outage of Vault has one line for all secrets, which names the first expiry.
+    return obstacle.reason.family != Family.VAULT_AWAY

@@ -1,0 +1,61 @@
+"""Builds the condition of one service with regard to one secret."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from bridge.decide.lost_tasks import reason_and_message
+from bridge.decide.plain_messages import with_plain_message
+from bridge.decide.rollout.records import changed_at
+from bridge.decide.status.subject import User
+from bridge.model.cycle.conditions import ServiceCondition
+from bridge.model.cycle.findings import leading, outranked
+from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.engine_phrases import in_plain_words
+
+
+def service_condition(
+    user: User,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    *,
+    status: RolloutStatus | None,
+    lost_tasks: Iterable[Task],
+) -> ServiceCondition:
+    """Return a service's leading finding, with its tasks and the phase of its rollout.
+
+    Args:
+        lost_tasks: The tasks of any service that may run a former version on a lost node.
+    """
+    shown = leading(user.findings)
+    service = swarm.service_by_name.get(user.name)
+    own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
+    reason, message = reason_and_message(shown, own_lost_tasks, swarm)
+    return ServiceCondition(
+        name=user.name,
+        version=user.version,
+        state=shown.state,
+        reason=reason,
+        message=in_plain_words(message) if message else "",
+        tasks=task_counts(service, versions, swarm) if service else None,
+        changed=changed_at(service, versions) if service else None,
+        asked_by=user.asked_by,
+        phase=status.phase if status else None,
+        is_named=shown.is_named,
+        error=shown.error,
+        steps=shown.steps,
+        outranked=tuple(map(with_plain_message, outranked(user.findings, shown))),
+    )
+
+
+def task_counts(
+    service: Service, versions: Iterable[SecretVersion], swarm: SwarmView
+) -> tuple[int, int]:
+    """Return how many tasks run with the version in a service's spec, and how many should."""
+    version_ids = service.secret_ids.intersection(version.id for version in versions)
+    tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
+    ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
+    return ready, service.desired_tasks

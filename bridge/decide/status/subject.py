@@ -1,0 +1,103 @@
+"""The results of a cycle's steps, sorted by the secret that they concern."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from bridge.decide.context import Context
+from bridge.decide.credentials.deadlines import Deadline
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.overdue import Age
+from bridge.decide.versions.target import Target
+from bridge.model.configuration.desired import AskedBy
+from bridge.model.cycle.conditions import Hold, LeaseCondition
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Reason
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    """A service that has a secret, or asks for it.
+
+    Attributes:
+        version: The number of the version in its spec; None without one.
+    """
+
+    name: str
+    version: int | None
+    asked_by: AskedBy
+    findings: Sequence[StatusFinding]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Subject:
+    """One row of the status: a secret, or a name that gives none.
+
+    Attributes:
+        target: None if the name is not that of a configured secret.
+        unmet: The hold of a tree, path or label that gives no secret.
+        reported: The findings of the steps for leases and aliases, and the warnings.
+        alarm: The hold that announces the expiry of a credential in use.
+        outages: By service, the outage of Vault in which any of its credentials may have expired.
+    """
+
+    name: str
+    target: Target | None = None
+    unmet: Hold | None = None
+    users: Sequence[User] = ()
+    reported: Sequence[StatusFinding] = ()
+    holds: Sequence[Hold] = ()
+    notices: Sequence[Hold] = ()
+    alarm: Hold | None = None
+    deadlines: Sequence[Deadline] = ()
+    leases: tuple[LeaseCondition, ...] = ()
+    age: Age | None = None
+    outages: Mapping[str, Reason] = field(default_factory=dict)
+
+    @property
+    def vault_version(self) -> int | None:
+        """Vault's current version, or the newest generation; None if unknown."""
+        return self.target.vault_version if self.target else None
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the content in use is older than ``max_age``."""
+        return self.age is not None and self.age.notice is not None
+
+    def lasting_holds(self) -> list[Hold]:
+        """Return the holds that do not lift by themselves."""
+        return [hold for hold in self.holds if not hold.waits]
+
+    def notices_for(self, reason: Reason) -> list[Hold]:
+        """Return the notices that have a reason."""
+        return [notice for notice in self.notices if notice.reason == reason]
+
+
+def users_of(
+    target: Target, rollouts: Iterable[ServiceRollout], without: Iterable[User]
+) -> list[User]:
+    """Return a secret's services, followed by those that ask for it in vain."""
+    secret = target.secret
+    origins = {mapping.service: mapping.asked_by for mapping in secret.services}
+    users = []
+    for rollout in rollouts:
+        name = rollout.service.name
+        current = rollout.bindings[secret.name].current
+        number = current.identity.version if current else None
+        origin = origins.get(name, AskedBy.REFERENCE)
+        users.append(User(name, number, origin, rollout.findings[secret.name]))
+    served = {user.name for user in users}
+    return users + [user for user in without if user.name not in served]
+
+
+def users_without(holds: Iterable[Hold], context: Context) -> Mapping[str, Sequence[User]]:
+    """Return the services that are missing, or whose label cannot be satisfied, by secret name."""
+    unserved = [(hold, AskedBy.FILE) for hold in holds if hold.reason == Reason.SERVICE_MISSING]
+    unserved += [(hold, AskedBy.LABEL) for hold in context.unmet if hold.service]
+    by_secret: dict[str, list[User]] = {}
+    for hold, origin in unserved:
+        user = User(hold.service, None, origin, [hold.as_finding(Rank.CHANGE_HELD)])
+        by_secret.setdefault(hold.secret, []).append(user)
+    return by_secret

@@ -1,0 +1,50 @@
+"""The findings that a cycle's steps report, and the choice of the one that a status shows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from operator import attrgetter
+
+from bridge.model.advice.step import Steps
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Reason, State
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StatusFinding:
+    """One step's statement about a secret, or about one of its services.
+
+    Attributes:
+        service: The service's name; None for the whole secret.
+        cause: The reason that this one only follows from, if the step knows any.
+        steps, is_named, error: See ``ServiceCondition``.
+    """
+
+    rank: Rank
+    secret: str
+    state: State
+    reason: Reason
+    message: str = ""
+    service: str | None = None
+    cause: Reason | None = None
+    steps: Steps = ()
+    is_named: bool = False
+    error: str = ""
+
+
+_NOTHING_FOUND = StatusFinding(
+    rank=Rank.UP_TO_DATE, secret="", state=State.SYNCED, reason=Reason.UP_TO_DATE
+)
+_BY_RANK = attrgetter("rank")
+
+
+def leading(findings: Iterable[StatusFinding]) -> StatusFinding:
+    """Return the finding that a status shows; ``UpToDate`` if there is none."""
+    return min(findings, key=_BY_RANK, default=_NOTHING_FOUND)
+
+
+def outranked(findings: Iterable[StatusFinding], shown: StatusFinding) -> list[StatusFinding]:
+    """Return the findings other than the one shown that have a message, in the table's order."""
+    others = [finding for finding in findings if finding is not shown and finding.message]
+    return sorted(others, key=_BY_RANK)
