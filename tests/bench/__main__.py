@@ -7,6 +7,7 @@ from itertools import chain
 from tests.bench import (
     bulk,
     evidence,
+    fields,
     growth,
     guard,
     guard_reads,
@@ -21,6 +22,6 @@ from tests.bench import (
 from tests.bench.figures import print_table
 
 if __name__ == "__main__":
-    of_size = (scale, speed, bulk, shared)
+    of_size = (scale, speed, bulk, shared, fields)
     figures = (rest, *of_size, rotation, waiting, guard, guard_reads, turns, growth, evidence)
     print_table(chain.from_iterable(each.all_figures() for each in figures))

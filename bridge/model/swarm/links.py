@@ -196,40 +196,51 @@ class Links:
         """
         followed: set[Key] = set()
         shared: set[Key] = set()
+        linking: set[Key] = set()
+        visited_services: set[Key] = set()
         pending = list(keys)
         while pending:
             key = pending.pop()
             if key in followed:
                 continue
             followed.add(key)
+            of_services: list[Key] = []
             for node in self._holders.get(key, ()):
+                if node.keys[0] in visited_services:
+                    continue  # each of a service's secrets leads back to it
                 if node.is_service:
+                    visited_services.add(node.keys[0])
                     pending += node.keys
-                    of_service: Iterable[Key] = node.mounts
+                    of_services += node.mounts
                 elif key in node.keys:
                     pending += (*node.keys, *node.services)
-                    continue
                 else:
-                    of_service = node.keys[:1]  # the secret mentions the service
-                for secret in of_service:
-                    if secret in followed or secret in shared:
-                        continue
-                    if unfollowed := self._shared_keys(secret, at_rest):
-                        shared |= unfollowed
-                    else:
-                        pending.append(secret)
+                    of_services.append(node.keys[0])  # the secret mentions the service
+            for secret in of_services:
+                if secret in followed or secret in shared:
+                    continue
+                if unfollowed := self._shared_keys(secret, at_rest, linking):
+                    shared |= unfollowed
+                else:
+                    pending.append(secret)
         return Group(frozenset(followed), frozenset(shared - followed))
 
-    def _shared_keys(self, secret: Key, at_rest: AtRest | None) -> set[Key]:
-        """Return the keys of a secret that links no services; none if it does link them."""
+    def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
+        """Return the keys of a secret that links no services; none if it does link them.
+
+        Args:
+            linking: The keys that are known to link their services, to which this call adds. All
+                secrets of one path have the same answer, and finding it takes a visit to each.
+        """
         if not self._concerns_a_bridge(secret):
             return {secret}  # all services may share a certificate that no bridge has to do with
-        if at_rest is None:
+        if at_rest is None or secret in linking:
             return set()
         keys, users = self._up_to_services(secret)
         names = _names(_SECRET, keys)
         if users >= MANY_SERVICES and names and all(map(at_rest, names)):
             return keys
+        linking |= keys
         return set()
 
     def _up_to_services(self, secret: Key) -> tuple[set[Key], int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 from bridge.decide.context import Context
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
@@ -77,3 +78,14 @@ def test_a_write_to_rotate_on_concerns_the_secret():
     secret = replace(wanted("db"), lease=LeaseRules(rotate_on=OTHER))
     before, after = (inputs_of(secret, {OTHER: document(version)}) for version in (1, 2))
     assert secret_key("db") in set(changed_inputs(before, after))
+
+
+def test_the_secrets_of_one_path_are_judged_once_for_all_of_them():
+    names = [f"field{number}" for number in range(10)]
+    docker_names = [f"{name}_v1" for name in names]
+    services = [service_of(service, *docker_names) for service in ("api", "web", "cron")]
+    links = links_of(view_of([secret_of(1, name=name) for name in names], services))
+    is_at_rest = Mock(return_value=False)
+    group = links.group_of([services[0].id], is_at_rest)
+    assert (group.secrets, group.services) == (set(names), {"api", "web", "cron"})
+    assert is_at_rest.call_count == 1
