@@ -47,8 +47,8 @@ def test_after_a_retry_of_a_credential_that_failed_the_next_one_is_waited_for() 
 def test_revocation_of_a_former_credential_is_not_awaited_as_a_rollout() -> None:
     """`--wait=ended` waits for that, see ``unended``."""
     plan = Plan(chains=(), holds=(), conditions=(), rolling=True, moving=True)
-    assert awaited("db", None, plan)
-    assert not awaited("db", None, replace(plan, moving=False))
+    assert awaited("", None, plan)
+    assert not awaited("", None, replace(plan, moving=False))
 
 
 def test_unproven_generation_is_awaited_before_any_revocation() -> None:
