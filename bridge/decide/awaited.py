@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.refusals import obstructing_refusal
 from bridge.decide.versions.prune import needed_by
 from bridge.model.advice.spelling import Spelling
-from bridge.model.cycle.actions import Action, Annotate, RollService
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.conditions import ServiceCondition
 from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import HOLDS_ROTATION, State
 from bridge.model.stored.requests import Do, OperatorRequest, pause_of
 from bridge.model.stored.secret_version import SecretVersion
@@ -37,19 +39,49 @@ class Awaited:
 
 
 def awaited(name: str, request: OperatorRequest | None, plan: Plan) -> Awaited | None:
-    """Return a request's outstanding work; None once it is carried out and no service rolls."""
+    """Return a request's outstanding work; None once it is carried out and its services rest.
+
+    Args:
+        name: The secret; empty for all. The rollouts of other secrets are not awaited (I8).
+    """
     if request is not None:
         return _single(f"the bridge to carry out `{request.do}`")
-    moving = [
-        service.name
-        for condition in plan.conditions
-        for service in condition.services
-        if condition.name == name and service.state == State.ROLLING
-    ]
-    if moving:
-        return Awaited(f"services: {', '.join(moving)}", frozenset(moving))
-    leads_on = any(_leads_to_rollout(action) for chain in plan.chains for action in chain)
-    return _single("services to finish") if plan.moving or leads_on else None
+    if not name:
+        is_busy = plan.moving or any(_secrets_about_to_roll(plan))
+        return _single("services to finish") if is_busy else None
+
+    services = [s for c in plan.conditions if c.name == name for s in c.services]
+    rolling = [service.name for service in services if service.state == State.ROLLING]
+    if rolling:
+        return Awaited(f"services: {', '.join(rolling)}", frozenset(rolling))
+
+    is_running = any(_update_concerns(name, service, plan) for service in services)
+    if is_running or name in secrets_with_pending_step(plan):
+        return _single("services to finish")
+    return None
+
+
+def secrets_with_pending_step(plan: Plan) -> frozenset[str]:
+    """Return the secrets for which a verdict is being written, or an update is due or queued.
+
+    A failure hides that in their conditions, which are not final, however slow the next cycle is.
+    """
+    queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
+    return frozenset((*_secrets_about_to_roll(plan), *queued))
+
+
+def _update_concerns(name: str, service: ServiceCondition, plan: Plan) -> bool:
+    """Return whether a service is in an update that may change the result for a secret."""
+    rollout = plan.rollouts.get(service.name)
+    if rollout is None or not plan.moving:
+        return False
+    if service.state == State.SYNCED:
+        return False  # every task has its version
+    if rollout.phase == Phase.BAKING:
+        return any(change.secret == name for change in rollout.changes)
+    # Some rollbacks leave no record, so any other update may be this secret's.
+    is_recovering = rollout.phase == Phase.IDLE and rollout.lacks_tasks and not rollout.unhealthy
+    return rollout.in_flight or rollout.phase in (Phase.BUSY, Phase.ROLLING_BACK) or is_recovering
 
 
 def obstacle(
@@ -99,10 +131,14 @@ def _single(text: str) -> Awaited:
     return Awaited(text, frozenset({text}))
 
 
-def _leads_to_rollout(action: Action) -> bool:
-    """Return whether an action updates a service, or quarantines a version in use."""
-    quarantines = isinstance(action, Annotate) and action.quarantines > 0
-    return quarantines or isinstance(action, RollService)
+def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
+    """Yield the secrets for which a plan updates a service, or quarantines a version in use."""
+    for chain in plan.chains:
+        for action in chain:
+            if isinstance(action, RollService):
+                yield from (swap.secret for swap in action.swaps)
+            elif isinstance(action, Annotate) and action.quarantines:
+                yield action.secret
 
 
 def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | None:
