@@ -8,6 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.stored.same_content import (
+    same_content as same_content,  # noqa: PLC0414 - released here
+)
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import RECOVERED as RECOVERED  # noqa: PLC0414 - released here
@@ -41,21 +44,6 @@ def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) 
     # A skipped service may keep a file for ever; that counts once the newest version replaces it.
     kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
     return not newest.unchanged.issuperset(kept)
-
-
-def same_content(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the newest one's bytes, as after patching another field.
-
-    Each names another with the same bytes: an earlier one, or if it was adopted, Vault's version.
-    """
-    same = {newest.id, newest.same}
-    for version in older:
-        all_files_kept = version.files.keys() == newest.files.keys() and all(
-            file.id in newest.unchanged for file in version.files.values()
-        )
-        if all_files_kept or version.id in same or (version.same and version.same in same):
-            same |= {version.id, version.same}
-    return same - {""}
 
 
 def failed_lately(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:

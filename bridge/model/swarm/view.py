@@ -17,6 +17,7 @@ from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_part
 from bridge.model.stored.marks import By, RollRecord
 from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
+from bridge.model.stored.same_content import same_content
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
@@ -505,11 +506,25 @@ class SwarmView:
         Several secrets may share a path, and each then has its own Docker secret for a version.
         """
         ids = self.used_ids | self.back_ids
-        identities = {version.identity for version in self.mirrors if version.id in ids}
+        identities = {self._identity_of_value(v) for v in self.mirrors if v.id in ids}
         for newest, *older in self._versions_by_name.values():
             if newest.asides:  # quarantined, so services are about to roll back
                 identities.update([version.identity for version in older if not version.asides][:1])
         return frozenset(identities)
+
+    def _identity_of_value(self, version: SecretVersion) -> Identity:
+        """Return the Vault version that a Docker secret keeps in use.
+
+        An adopted alias keeps its first number for as long as its field is unchanged. That must not
+        keep the former values of the path's other fields in use.
+        """
+        if version.id not in self.alias_by_id:
+            return version.identity
+        newest, *older = self.mirrors_of(version.instance, version.secret)
+        is_same_path = newest.identity.source == version.identity.source
+        if is_same_path and version.id in same_content(newest, older):
+            return newest.identity
+        return version.identity
 
     @cached_property
     def numbers_by_life(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
