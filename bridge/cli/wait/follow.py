@@ -151,7 +151,9 @@ def _revocation_note(goal: Goal, verdicts: Verdicts) -> str:
     if goal.is_request or goal.current is None:
         return f"The former credential, {values}, is no longer needed."
     note = f"The former value is no longer needed: {values} may be revoked."
-    if any(v.result == Result.DONE and not v.frees for v in verdicts.values()):
+    done = [verdict for verdict in verdicts.values() if verdict.result == Result.DONE]
+    # A version that is named for one field may still have the present value of another.
+    if len({verdict.frees for verdict in done}) > 1:
         note += " Revoke only the fields that have changed: others may still be in use."
     return note
 

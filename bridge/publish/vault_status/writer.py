@@ -55,7 +55,10 @@ SLICE = 0.5
 
 MAX_BACKOFF = 15.0
 MAX_OUTDATED = 20
-"""The most documents that a heartbeat names, since each name goes into Vault's audit log."""
+"""The most documents that a heartbeat lists, since each item goes into Vault's audit log."""
+
+MAX_OUTDATED_NAMES = 1000
+"""The most documents that it names in one string instead, so that it vouches for the others."""
 
 _CONFLICT = "bridges of two swarms write this status: give each swarm its own `instance`"
 _K = TypeVar("_K")
@@ -244,7 +247,9 @@ class Writer:
     # --- the heartbeat ---------------------------------------------------------------------------
 
     def _heartbeat(self) -> Heartbeat:
-        outdated = [key for key in self._copies.outdated() if key in self._projection.documents]
+        documents = self._projection.documents
+        outdated = sorted(key for key in self._copies.outdated() if key in documents)
+        in_one_string = MAX_OUTDATED < len(outdated) <= MAX_OUTDATED_NAMES
         conflict = self._clock() < self._conflict_until
         return Heartbeat(
             state="Conflict" if conflict else "Running",
@@ -252,7 +257,8 @@ class Writer:
             host=this_host(),
             writer=self._id,
             interval=INTERVAL,
-            outdated=(ALL,) if len(outdated) > MAX_OUTDATED else tuple(sorted(outdated)),
+            outdated=(ALL,) if len(outdated) > MAX_OUTDATED else tuple(outdated),
+            outdated_names=" ".join(outdated) if in_one_string else None,
             index_version=self._copies.get(INDEX).version,
             trigger=self._trigger,
             pages=0 if self._due_pages() else len(self._projection.pages),

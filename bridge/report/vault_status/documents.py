@@ -74,8 +74,9 @@ class SecretStatus:
         cause: The reason from which ``to_do`` follows; None from an older bridge.
         error: The cause of a failure alone, where ``summary`` says the rest of ``message``.
         replaced: The version whose value ``former`` is about, if its number is unambiguous.
-        answers: For ``complete`` and each of ``failed``: its number, and the ``created_time`` of
-            the last write to ``rotate_on`` that it answers. None from an older bridge.
+        answers: For the newest credential, ``complete`` and each of ``failed``: its number, and the
+            ``created_time`` of the last write to ``rotate_on`` that it answers. None from an older
+            bridge.
         lost: Whether a service has a credential that no longer works.
         unrevoked: The former credentials that may still work, since their revocation fails.
         unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
@@ -202,6 +203,8 @@ class Heartbeat:
         deadline: While the swarm is away: when the first credential in use ends, RFC 3339.
         pages: The number of pages; 0 while one is outdated, None from a bridge that writes none.
         poll_period: Seconds between two reads of a KV path at rest; None from an older bridge.
+        outdated_names: The documents that ``ALL`` stands for, separated by spaces: an audit log
+            has a hash for each string. None if it stands for every document.
     """
 
     state: str
@@ -215,9 +218,12 @@ class Heartbeat:
     deadline: str | None = None
     pages: int | None = None
     poll_period: int | None = None
+    outdated_names: str | None = None
 
     def vouches_for(self, key: str) -> bool:
         """Return whether a document was up to date when this was written."""
+        if ALL in self.outdated and self.outdated_names:
+            return f" {key} " not in f" {self.outdated_names} "
         return ALL not in self.outdated and key not in self.outdated
 
 

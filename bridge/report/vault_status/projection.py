@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bridge.decide.awaited import secrets_with_pending_step
 from bridge.decide.credentials.due import rotation_request
 from bridge.decide.resolve import resolve
 from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
@@ -135,9 +136,11 @@ class Projector:
             desired = resolve(configured, world).desired
 
         causes, holds = _causes(plan), _holds_of_rotations(plan)
+        pending = secrets_with_pending_step(plan)
         names: list[str] = []
         if latest:
             names = changed_keys(latest.causes, causes) + changed_keys(latest.holds, holds)
+            names += latest.pending ^ pending
         group = self._changes.follow(desired, world, plan, set(map(secret_key, names)))
         if group is None:
             self._entries = _entries(desired, world, plan, plan.conditions, requests)
@@ -160,6 +163,7 @@ class Projector:
             requests=requests,
             causes=causes,
             holds=holds,
+            pending=pending,
         )
         return projection
 
@@ -196,6 +200,7 @@ class _Projected:
     requests: RequestSettings | None
     causes: Mapping[str, Reason]
     holds: Mapping[str, tuple[Hold, ...]]
+    pending: frozenset[str]
 
 
 def _entries(
@@ -210,6 +215,7 @@ def _entries(
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _causes(plan), _holds_of_rotations(plan)
     hand_made = hand_made_in_use(desired.secrets, world.swarm)
+    pending = secrets_with_pending_step(plan)
     entries = {}
     for condition in conditions:
         name = condition.name
@@ -224,6 +230,7 @@ def _entries(
                 holds=holds.get(name, ()),
                 requests=inbox,
                 configured=secrets.keys(),
+                has_pending_step=name in pending,
             )
             entries[name] = secret.entry(plan, hand_made.get(name, ()))
     return entries
@@ -317,6 +324,7 @@ class _Secret:
     holds: Sequence[Hold] = field(kw_only=True)
     requests: advice.Requests | None = field(kw_only=True)
     configured: Collection[str] = field(kw_only=True)
+    has_pending_step: bool = field(kw_only=True)
 
     @property
     def source(self) -> Source:
@@ -429,7 +437,7 @@ class _Secret:
             cause=condition.innermost,
             error=self._error(),
             replaced=replaced_number(reached, self.versions),
-            answers=tuple(self._answers(complete)),
+            answers=tuple(self._answers(complete, current)),
             lost=condition.lost,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
@@ -457,8 +465,10 @@ class _Secret:
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
-    def _answers(self, complete: SecretVersion | None) -> Iterator[Version]:
-        """Yield the last request that each complete or failed generation answers.
+    def _answers(
+        self, complete: SecretVersion | None, newest: SecretVersion | None
+    ) -> Iterator[Version]:
+        """Yield the last request that the newest, the complete and each failed generation answer.
 
         The rule is that by which the bridge issues them, so `wait` cannot disagree with it.
         """
@@ -466,7 +476,7 @@ class _Secret:
         document = self.world.vault.at(path) if path else None
         if path is None or not isinstance(document, KvDocument):
             return
-        for version in (v for v in self.versions if v is complete or v.failed_services):
+        for version in (v for v in self.versions if v in (complete, newest) or v.failed_services):
             for number in sorted(document.versions, reverse=True):
                 if rotation_request(path, replace(document, current=number), version) is None:
                     yield Version(version.identity.version, document.versions[number].created)
@@ -525,7 +535,7 @@ class _Secret:
     def _rollout(self, waits_for: Sequence[Obstacle]) -> Rollout:
         parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
         moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
-        if moving or self.cause == Reason.NEW_VERSION:
+        if moving or self.has_pending_step or self.cause == Reason.NEW_VERSION:
             return "in progress"
         held = self._hold_reason() or any(obstacle.holds for obstacle in waits_for)
         return "held" if held else "idle"

@@ -244,7 +244,14 @@ def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, Verdict]]:
 def changes_a_value(goal: Goal, instance: Instance) -> bool:
     """Return whether the wanted version replaces, or may replace, a value in an instance."""
     statuses = filter(None, instance.secrets.values())
-    return any(_former(goal, status) in ("unused", "in use") for status in statuses)
+    return any(_replaces_a_value(goal, status) for status in statuses)
+
+
+def _replaces_a_value(goal: Goal, status: SecretStatus) -> bool:
+    former = _former(goal, status)
+    if former == "none":
+        return _was_pruned(status)  # as when an alias has taken the name of a hand-made secret
+    return former != "unchanged"
 
 
 def _judge_secrets(goal: Goal, instance: Instance, heartbeat: Heartbeat) -> dict[str, Verdict]:
@@ -283,7 +290,7 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
         return _judge_unseen(unseen, status)
     superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
-    if not complete and any(_matches(goal, status, failed) for failed in status.failed):
+    if not complete and _has_failed(goal, status):
         earlier = Verdict(Result.FAILED, f"v{goal.wanted.version} failed; now {status.summary}")
         return earlier if superseded else _verdict_from_status(Result.FAILED, status)
     if superseded:
@@ -291,6 +298,14 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     if complete:
         return _judge_complete(goal, status, changed=changed)
     return _judge_incomplete(goal, status)
+
+
+def _has_failed(goal: Goal, status: SecretStatus) -> bool:
+    failed = [version for version in status.failed if _matches(goal, status, version)]
+    if goal.path == status.rotate_on and status.rollout != "held":
+        # A failed credential is followed by another, which may yet fulfil the same request.
+        return any(version.version >= (status.vault_version or 0) for version in failed)
+    return bool(failed)
 
 
 def _is_superseded(goal: Goal, status: SecretStatus) -> bool:
@@ -393,9 +408,14 @@ def _replaced_value(goal: Goal, status: SecretStatus) -> str:
 def _judge_incomplete(goal: Goal, status: SecretStatus) -> Verdict:
     if goal.current is None and (status.vault_version or 0) > goal.wanted.version:
         return _judge_superseded(goal, status, complete=False)
-    if goal.path == status.rotate_on and status.rollout == "idle":
+    if goal.path == status.rotate_on and status.rollout == "idle" and not _is_issued(goal, status):
         return Verdict(Result.ROLLING, "no credential has been issued for the request yet")
     return _verdict_from_status(Result.HELD if status.rollout == "held" else Result.ROLLING, status)
+
+
+def _is_issued(goal: Goal, status: SecretStatus) -> bool:
+    """Return whether a credential answers a request, even if it has yet to prove itself."""
+    return any(_answers_request(answer, goal.wanted, status) for answer in status.answers or ())
 
 
 def _verdict_from_status(result: Result, status: SecretStatus) -> Verdict:
