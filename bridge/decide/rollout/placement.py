@@ -70,7 +70,14 @@ def has_had_no_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return not version.has_baked(rollout.service.id) and cannot_try(rollout, version)
 
 
-def hold_for_paused_nodes(rollout: ServiceRollout) -> None:
+def report_unplaced(rollout: ServiceRollout) -> None:
+    """Report the tasks that Swarm does not place, or does not replace."""
+    _report_without_task(rollout)
+    if rollout.service.kind == Kind.GLOBAL:
+        _hold_for_paused_nodes(rollout)
+
+
+def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
     """Hold each secret whose version a global service's task on a paused node does not get."""
     service = rollout.service
     for binding in rollout.bindings.values():
@@ -84,10 +91,8 @@ def hold_for_paused_nodes(rollout: ServiceRollout) -> None:
             rollout.hold(binding.held(Reason.CANNOT_BE_SCHEDULED, message))
 
 
-def report_unplaced(rollout: ServiceRollout) -> None:
+def _report_without_task(rollout: ServiceRollout) -> None:
     """Name the cause if a service is down for want of a node, even under an endless update."""
-    if rollout.service.kind == Kind.GLOBAL:
-        hold_for_paused_nodes(rollout)
     service = rollout.service
     if not rollout.status.lacks_tasks or rollout.status.changes:
         return
@@ -97,10 +102,8 @@ def report_unplaced(rollout: ServiceRollout) -> None:
     if no_node is None or not no_node.unplaced:
         return
     message = f"it has no task, since Swarm cannot place one ({no_node.why})"
-    for name, condition in rollout.conditions.items():
-        is_blamed = (condition.state, condition.reason) == (
-            State.DEGRADED,
-            Reason.SERVICE_UNHEALTHY,
-        )
-        if is_blamed or condition.reason == Reason.UP_TO_DATE:
+    for name, findings in rollout.findings.items():
+        failure = rollout.failure_on(name)
+        is_blamed = failure is not None and failure.reason == Reason.SERVICE_UNHEALTHY
+        if is_blamed or not findings:
             rollout.report(name, State.DEGRADED, Reason.CANNOT_BE_SCHEDULED, message)
