@@ -12,6 +12,16 @@ _IMAGE = re.compile(
     r"(?:-server|-ha|-repmgr|-galera)?(?:[:@}]|$)"
 )
 _DATA_FOLDER = re.compile(r"(?:^|:)(?:/var/lib/(?:postgresql|mysql)|/data/db)(?:[/:]|$)")
+_REDIS_IMAGE = re.compile(
+    r"(?:^|[/_-])(?:redis|valkey|keydb|dragonfly)(?:-stack)?(?:-server|-cluster)?(?:[:@}]|$)"
+)
+_REDIS_COMMAND = re.compile(r"\brequirepass\b|\b(?:redis|valkey|keydb)-server\s+[-/]")
+
+
+def seems_a_redis(service: Mapping[str, Any]) -> bool:
+    """Return whether a service has the image of Redis or a fork, or starts such a server."""
+    start = " ".join(str(service.get(key)) for key in ("entrypoint", "command", "environment"))
+    return bool(_REDIS_IMAGE.search(str(service.get("image"))) or _REDIS_COMMAND.search(start))
 
 
 def seems_a_database(service: Mapping[str, Any]) -> bool:

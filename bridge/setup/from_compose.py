@@ -86,18 +86,31 @@ def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = Tr
     return result
 
 
+_OF_A_DATABASE = (
+    "A database reads its password file only when it creates its data, so a rotation would restart"
+    " it and leave the password unchanged. If that is such a file, give this service a secret of"
+    " its own, and keep that out of the entries:"
+    " docs/how-to/rotate-database-credentials.md#the-databases-own-service"
+)
+_OF_REDIS = (
+    "With `--requirepass` it accepts one password at a time, so a client that is rolled before it"
+    " fails, and the new value is set aside. If that is this password, give the clients ACL users,"
+    " and keep the server's secret out of the entries:"
+    " docs/how-to/other-backends.md#redis-or-valkey"
+)
+
+
 def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[Problem]:
-    """Warn of each database server that would be restarted with a password which it ignores."""
-    for service, locate in stack.databases.items():
-        references = stack.services[service]
-        if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
-            yield locate(
-                f"it seems to be a database server, and takes {', '.join(keys)}. A database reads"
-                " its password file only when it creates its data, so a rotation would restart it"
-                " and leave the password unchanged. If that is such a file, give this service a"
-                " secret of its own, and keep that out of the entries:"
-                " docs/how-to/rotate-database-credentials.md#the-databases-own-service"
-            )
+    """Warn of each server whose own password cannot be rotated by a restart."""
+    for kind, servers, consequence in (
+        ("database", stack.databases, _OF_A_DATABASE),
+        ("Redis", stack.redis_servers, _OF_REDIS),
+    ):
+        for service, locate in servers.items():
+            references = stack.services[service]
+            if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
+                taken = ", ".join(keys)
+                yield locate(f"it seems to be a {kind} server, and takes {taken}. {consequence}")
 
 
 def _entry_names(secrets: Iterable[StackSecret], notes: list[Problem]) -> dict[str, str]:

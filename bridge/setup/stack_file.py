@@ -10,7 +10,7 @@ from typing import Any
 
 from bridge.errors import ConfigError, Problem
 from bridge.runtime.text_files import MIB
-from bridge.setup.databases import seems_a_database
+from bridge.setup.databases import seems_a_database, seems_a_redis
 
 Key = tuple[str | int, ...]
 Locate = Callable[[str], Problem]
@@ -76,6 +76,7 @@ class Stack:
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
         databases: The services that seem to be database servers.
+        redis_servers: The services that seem to be Redis, or a fork of it.
     """
 
     name: str = ""
@@ -84,6 +85,7 @@ class Stack:
     services: dict[str, list[StackReference]] = field(default_factory=dict)
     notes: list[Problem] = field(default_factory=list)
     unfollowed: list[Problem] = field(default_factory=list, kw_only=True)
+    redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
 
     def add(
@@ -108,6 +110,8 @@ class Stack:
                 self._leave_out(problem((*at, "extends"), _UNFOLLOWED))
             if seems_a_database(settings):
                 self.databases[service] = partial(problem, at)
+            elif seems_a_redis(settings):
+                self.redis_servers[service] = partial(problem, at)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = self._merged(earlier, references) if earlier else references
