@@ -217,6 +217,23 @@ class VaultRefused(VaultError):
         self.reason = reason
 
 
+class LeaseLeft(VaultRefused):
+    """A new credential cannot be used, and its revocation is not confirmed.
+
+    Args:
+        cause: The reason why it cannot be used.
+        user: Its user name, if it has one.
+    """
+
+    def __init__(self, cause: Exception, user: object = None) -> None:
+        subject = f"the new user {user}" if isinstance(user, str) else "the new credential"
+        reason = cause.reason if isinstance(cause, VaultRefused) else "VaultRefused"
+        # Any other exception's text may quote the answer.
+        why = str(cause) if isinstance(cause, BridgeError) else "Vault's answer is not understood"
+        message = f"{why}; {subject} may still be valid, since its revocation is not confirmed"
+        super().__init__(reason, message)
+
+
 class SwarmError(BridgeError):
     """The swarm did not carry out a request."""
 

@@ -22,6 +22,7 @@ from bridge.errors import (
     Cancelled,
     ContentRefused,
     DatabaseUnreachable,
+    LeaseLeft,
     LoginRefused,
     NameTaken,
     NotFound,
@@ -232,7 +233,13 @@ class Applier:
         except (SwarmUnreachable, Cancelled, StillRunning):
             raise
         except BridgeError as error:
-            return Outcome(action, Result.FAILED, str(error), reason=_failure_reason(error))
+            return Outcome(
+                action,
+                Result.FAILED,
+                str(error),
+                reason=_failure_reason(error),
+                lease_left=isinstance(error, LeaseLeft),
+            )
         except Exception as error:  # noqa: BLE001 - one action must not abort the others (I8)
             message = f"unexpected {where(error)}"
             return Outcome(action, Result.FAILED, message)
@@ -283,6 +290,8 @@ class Applier:
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
         comparer = Comparer(self._swarm, data)
         labels = {**action.labels, **lease_labels, **likeness(self._swarm, action, data, comparer)}
+        if action.content.lease:
+            labels |= self._lease_manager.place_label(action.content.lease.role)
         read = version_reader(self._vault)
         dates = date_content(self._vault, comparer, action, data, read=read)
         if dates:

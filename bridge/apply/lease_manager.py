@@ -23,7 +23,10 @@ from bridge.errors import (
     BridgeError,
     Cancelled,
     ContentRefused,
+    LeaseLeft,
     NameTaken,
+    SwarmUnreachable,
+    VaultError,
     VaultRefused,
 )
 from bridge.model.content.payload import render_files
@@ -32,6 +35,7 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased, custody_meta, user_label
 from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.user_place import USER_PLACE, UserPlace, place_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant, timestamp
 from bridge.model.versions.labels import RETIRING, Origin, labels_of, origin_of
@@ -156,6 +160,13 @@ class LeaseManager:
                 action, prepared.make, partial(self._accept, action, existing_handles)
             )
 
+    def place_label(self, role: Source) -> dict[str, str]:
+        """Read the role of a pipeline's new lease; return the label with the place of its user."""
+        try:
+            return place_label(self._vault.leases.role(role, patient=False))
+        except VaultError:
+            return {}  # a later poll supplies it
+
     def _accept(
         self, action: MintGeneration, existing_handles: frozenset[str], credential: NewCredential
     ) -> Outcome:
@@ -171,8 +182,13 @@ class LeaseManager:
             outcome = self._commit(action, credential)
         except (AnswerLost, Cancelled):
             raise  # the Docker secret may have been created, and then needs the credential
-        except (BridgeError, KeyError, ValueError, TypeError):
+        except SwarmUnreachable:
             credential.let_go()
+            raise  # it ends the cycle, and nothing is issued until the swarm is back
+        except (BridgeError, KeyError, ValueError, TypeError) as error:
+            place = UserPlace.read(action.labels.get(USER_PLACE, ""))
+            if credential.let_go() is False or (place and place.misses_its_users):
+                raise LeaseLeft(error, credential.fields.get("username")) from None
             raise
         if outcome.result != Result.DONE:
             credential.let_go()

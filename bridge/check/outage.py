@@ -6,7 +6,7 @@ has left then is its *reserve*, and the least reserve of all secrets is the answ
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 
@@ -14,13 +14,30 @@ from bridge.decide.credentials.renew import RENEW_AT
 from bridge.errors import VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.leased import Gone
+from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import UNITS, duration_text
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import IssuerDocument, RoleDocument, StaticDocument
+from bridge.model.versions.documents import (
+    IssuerDocument,
+    Life,
+    RoleDocument,
+    StaticDocument,
+    Unknown,
+)
 from bridge.model.versions.source import Source
+from bridge.observe.vault.read import look_at_generation
 from bridge.report.terminal.rows import few
 from bridge.servers.vault import Vault
-from bridge.sources.lease_limits import Limit, custody_limits, custody_period, engine_limit
+from bridge.servers.vault.roles import VAULTS_OWN_MAX
+from bridge.sources.lease_limits import (
+    Limit,
+    custody_limits,
+    custody_period,
+    engine_limit,
+    engine_ttls,
+)
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import life_of
 from bridge.sources.pki.source import PkiRole
@@ -28,19 +45,38 @@ from bridge.sources.pki.source import PkiRole
 _WEEKEND = 64 * UNITS["h"]
 """Seconds from Friday at 17:00 to Monday at 9:00."""
 
+_IN_USE = "the credential in use"
 
-def check_outage(vault: Vault, view: VaultView, desired: Desired, now: float) -> Iterator[Finding]:
-    """Report the least reserve, if any secret expires."""
-    reader = _ReserveReader(vault, view, now)
+_CLEARLY_LESS = 0.99
+"""The share of the settings' reserve below which a credential's own is more than a rounding."""
+
+
+def check_outage(
+    vault: Vault, view: VaultView, desired: Desired, now: float, *, swarm: SwarmView | None = None
+) -> Iterator[Finding]:
+    """Report the least reserve, if any secret expires.
+
+    Args:
+        swarm: Has the credentials in use, which may date from lower limits than today's.
+    """
+    reader = ReserveReader(vault, view, now)
     reserves: dict[str, Limit | None] = {}
     for secret in desired.secrets:
         if secret.source.leased or secret.content.lease:
             reserves[secret.name] = None
+            in_use = _versions_in_use(swarm, desired.instance, secret.name) if swarm else []
             with suppress(VaultError):  # the other checks report the cause
-                reserves[secret.name] = min(reader.of(secret), default=None)
+                reserves[secret.name] = reader.least(secret, in_use)
     if reserves:
         level = Level.NOTE if None in reserves.values() else Level.OK
         yield Finding(level, "outage", _statement(reserves))
+
+
+def _versions_in_use(swarm: SwarmView, instance: str, name: str) -> list[SecretVersion]:
+    """Return the leases and certificates that something has, and the one that is next."""
+    tracked = [v for v in swarm.mirrors_of(instance, name) if v.leased and v.leased.is_tracked]
+    newest = max(tracked, key=by_order, default=None)
+    return [version for version in tracked if version is newest or version.id in swarm.used_ids]
 
 
 def _statement(reserves: Mapping[str, Limit | None]) -> str:
@@ -55,14 +91,16 @@ def _statement(reserves: Mapping[str, Limit | None]) -> str:
         f"Vault or the bridge may be away for {_rounded_down(least.seconds)} before {name} can"
         " expire, if rotations are on time"
     )
-    if least.seconds < _WEEKEND:
+    if least.setting == _IN_USE:
+        message += f"; {_IN_USE} has less time than the next will have: rotate it"
+    elif least.seconds < _WEEKEND:
         message += f"; to outlast a weekend, raise {least.setting}"
     if unknown:
         message += f"; the time is not known for {few(unknown)}, and may be shorter"
     return message
 
 
-class _ReserveReader:
+class ReserveReader:
     """Reads the limits that the view lacks; those of custody tokens only once."""
 
     def __init__(self, vault: Vault, view: VaultView, now: float) -> None:
@@ -70,37 +108,88 @@ class _ReserveReader:
         self._view = view
         self._now = now
 
+    def least(self, secret: DesiredSecret, in_use: Iterable[SecretVersion]) -> Limit | None:
+        """Return a secret's reserve, by its settings and its credentials; None if it is unknown."""
+        least = min(self.of(secret), default=None)
+        if least is None:
+            return None
+        for version in in_use:
+            seconds = self._of_credential(secret, version)
+            if seconds is None:
+                return None
+            if seconds < least.seconds * _CLEARLY_LESS:
+                least = Limit(seconds, _IN_USE)
+        return least
+
     def of(self, secret: DesiredSecret) -> Iterator[Limit]:
         """Yield the reserve that each limit leaves a secret; nothing if its lifetime is unknown."""
         source = secret.content.lease.role if secret.content.lease else secret.source
         document = self._view.paths.get(source)
+        lifetimes = self.lifetimes_of(secret)
         if isinstance(document, RoleDocument):
-            yield from self._of_lease(secret, source, document)
+            limits = [*self._grants(source, document), *self._lease_lifetimes(source, document)]
+            if not all(limit.seconds for limit in limits):
+                return
+            yield from map(_at_renewal, limits)
+        elif isinstance(document, IssuerDocument) and lifetimes:
+            yield Limit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
+        yield from (_at_replacement(lifetime, secret) for lifetime in lifetimes)
+
+    def lifetimes_of(self, secret: DesiredSecret) -> list[Limit]:
+        """Return the known limits before which the bridge replaces a secret's credential."""
+        source = secret.source  # for a pipeline it is a KV path, which has a schedule of its own
+        document = self._view.paths.get(source)
+        limits: list[Limit] = []
+        if isinstance(document, RoleDocument) and document.max_ttl:
+            limits = self._lease_lifetimes(source, document)
         elif isinstance(document, StaticDocument):
             # A role with a schedule has no period, and Vault shows only its next rotation.
-            if period := min(role.period for role in document.roles.values()):
-                yield _at_replacement(Limit(period, "the roles' `rotation_period`"), secret)
+            period = min(role.period for role in document.roles.values())
+            limits = [Limit(period, "the roles' `rotation_period`")]
         elif isinstance(document, IssuerDocument) and isinstance(source, PkiRole):
             role = requests.role_of(self._vault, source)
-            lifetime = life_of(source, requests.limits_of(self._vault, source, role))
-            yield _at_replacement(Limit(lifetime, "the certificate's `ttl`"), secret)
-            yield Limit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
+            if requests.is_lifetime_known(self._vault, source, role):
+                lifetime = life_of(source, requests.limits_of(self._vault, source, role))
+                limits = [Limit(lifetime, "the certificate's `ttl`")]
+        return [limit for limit in limits if limit.seconds]
 
-    def _of_lease(self, secret: DesiredSecret, source: Source, role: RoleDocument) -> list[Limit]:
-        grants = [Limit(role.default_ttl, "the role's `default_ttl`")]
+    def _grants(self, source: Source, role: RoleDocument) -> list[Limit]:
+        """Return the TTLs that renewals grant; 0 seconds stands for one that is not known."""
+        default_ttl = role.default_ttl
+        may_be_unset = default_ttl == min(role.max_ttl, VAULTS_OWN_MAX)
+        if may_be_unset and not engine_ttls(self._vault, source).default_ttl:
+            default_ttl = 0.0
+        grants = [Limit(default_ttl, "the role's `default_ttl`")]
         if self._custody_period:
             grants.append(self._custody_period)
-        if not all(grant.seconds for grant in grants):
-            return []
+        return grants
 
-        lifetimes = [Limit(role.max_ttl, "the role's `max_ttl`"), *self._custody_limits]
-        mount = engine_limit(self._vault, source)
-        if mount.seconds:
-            lifetimes.append(mount)
-        reserves = [_at_renewal(limit) for limit in (*grants, *lifetimes)]
-        if not secret.content.lease:  # a pipeline has a schedule of its own
-            reserves += [_at_replacement(lifetime, secret) for lifetime in lifetimes]
-        return reserves
+    def _lease_lifetimes(self, source: Source, role: RoleDocument) -> list[Limit]:
+        of_role = Limit(role.max_ttl, "the role's `max_ttl`")
+        return [of_role, *self._custody_limits, engine_limit(self._vault, source)]
+
+    def _of_credential(self, secret: DesiredSecret, version: SecretVersion) -> float | None:
+        """Return the reserve that Vault has in fact granted; None if it cannot be looked up."""
+        polled = self._view.paths.get(version.identity.source)
+        lookup = look_at_generation(self._vault, version, self._now, polled)
+        lease, custody = lookup.lease, lookup.custody
+        if isinstance(lease, Unknown) or isinstance(custody, Unknown):
+            return None
+        if isinstance(lease, Gone) or isinstance(custody, Gone):
+            return 0.0
+        reserves = [self._of_life(secret, lease, is_renewed=lease.renewable)]
+        if custody.period or custody.renewed:  # a provisional token is extended at once
+            reserves.append(self._of_life(secret, custody, is_renewed=bool(custody.period)))
+        return max(min(reserves), 0.0)
+
+    def _of_life(self, secret: DesiredSecret, life: Life, *, is_renewed: bool) -> float:
+        reserves = [life.ends - self._now]
+        if is_renewed:
+            reserves.append(life.granted * RENEW_AT)
+        lifetime = life.longest if is_renewed else life.ends - life.started
+        if lifetime and secret.leased:
+            reserves.append(_at_replacement(Limit(lifetime, _IN_USE), secret).seconds)
+        return min(reserves)
 
     @cached_property
     def _custody_period(self) -> Limit | None:

@@ -90,6 +90,8 @@ def backoff_of(action: Action, context: Context) -> Backoff | None:
         return None
     if isinstance(action, MintGeneration) and action.issuer != backoff.issuer:
         return None  # the failure was the former issuer's
+    if isinstance(action, MintGeneration) and action.is_urgent and backoff.is_slowed:
+        return None  # the credential in use is lost, or about to expire (I17)
     if isinstance(action, MintGeneration) and action.request not in ("", backoff.request):
         return backoff if backoff.unknown else None  # somebody has asked since (I13, I17)
     return backoff

@@ -43,6 +43,9 @@ LONGEST_BACKOFF = 300.0
 LONGEST_IN_OUTAGE = 30.0
 """Longest pause between two tries to issue; services may have lost their credential meanwhile."""
 
+AFTER_LEASES_LEFT = 6 * 3600.0
+"""Pause between two tries to issue, once each may leave a valid credential behind."""
+
 _OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
 
@@ -140,7 +143,7 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     unknown = outcome.result == Result.UNKNOWN
     passes = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
     secrets, service = concerns(outcome.action)
-    return Backoff(
+    backoff = Backoff(
         tries=tries,
         until=now + pause,
         message=outcome.message,
@@ -149,9 +152,38 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
         unknown=unknown,
         secrets=secrets,
         service=service,
-        issuer=outcome.action.issuer if isinstance(outcome.action, MintGeneration) else "",
-        request=outcome.action.request if isinstance(outcome.action, MintGeneration) else "",
     )
+    if isinstance(outcome.action, MintGeneration):
+        return _after_issue(backoff, outcome.action, before, now, lease_left=outcome.lease_left)
+    return backoff
+
+
+def _after_issue(
+    backoff: Backoff,
+    action: MintGeneration,
+    before: Backoff | None,
+    now: float,
+    *,
+    lease_left: bool,
+) -> Backoff:
+    """Complete the backoff of a failed issue; lengthen it if tries leave credentials behind."""
+    leases_left = before.leases_left if before else 0
+    backoff = replace(
+        backoff,
+        issuer=action.issuer,
+        request=action.request,
+        since=now,
+        leases_left=leases_left + lease_left,
+    )
+    if before and (before.reason, before.request) == (backoff.reason, backoff.request):
+        backoff = replace(backoff, since=before.since)
+    # The first one may be an accident, and services that have no other credential cannot wait.
+    if lease_left and leases_left and not action.is_urgent:
+        message = f"{backoff.message}; without `rotate`, it is tried only four times a day"
+        return replace(
+            backoff, until=now + AFTER_LEASES_LEFT, message=message, passes=False, is_slowed=True
+        )
+    return backoff
 
 
 def _current_first_seen(

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService
+from bridge.decide.credentials.left_users import miss_of
+from bridge.model.cycle.actions import (
+    Action,
+    Annotate,
+    MintGeneration,
+    RollService,
+    Tend,
+    TendGeneration,
+)
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -25,9 +33,13 @@ def end_fields(
         invalid = sorted(v.identity.version for v in versions if _is_invalid(v, action, world))
         # Without the field, a reader takes this reason for the end of the previous generation.
         return {"invalid": invalid} if invalid or action.reason == Reason.LEASE_VANISHED else {}
+    if isinstance(action, TendGeneration) and action.step == Tend.RELEASE:
+        version = world.swarm.mirror_by_id.get(action.secret_id)
+        if version and _outlives_lease(version, world):
+            return {"unconfirmed": True}
     if isinstance(action, Annotate) and action.reason == Reason.CREDENTIAL_ENDED:
         version = world.swarm.mirror_by_id.get(action.secret_id)
-        if version and _is_given_up(version, world):
+        if version and (_outlives_lease(version, world) or _is_given_up(version, world)):
             return {"unconfirmed": True}
     return {}
 
@@ -35,7 +47,7 @@ def end_fields(
 def _is_invalid(version: SecretVersion, action: MintGeneration | RollService, world: World) -> bool:
     """Return whether a credential that is not marked as ended is known not to work."""
     leased = version.leased
-    if leased is None or leased.ended:
+    if leased is None or leased.ended or _outlives_lease(version, world):
         return False
     own_role = version.identity.source, leased.role
     if (
@@ -49,6 +61,11 @@ def _is_invalid(version: SecretVersion, action: MintGeneration | RollService, wo
         return True
     lookup = world.vault.generations.get(version.id)
     return lookup is not None and isinstance(lookup.lease, Gone)
+
+
+def _outlives_lease(version: SecretVersion, world: World) -> bool:
+    """Return whether the end of a lease says nothing of its database user."""
+    return bool((version.leased and version.leased.user_left) or miss_of(version, world.vault))
 
 
 def _is_given_up(version: SecretVersion, world: World) -> bool:
@@ -78,5 +95,6 @@ def stuck_leases(plan: Plan, world: World, now: float) -> Iterator[tuple[SecretV
             continue
         lookup = world.vault.generations.get(version.id)
         lease = lookup.lease if lookup else None
-        if isinstance(lease, Life) and (lease.failed or lease.ends <= now):
+        is_stuck = isinstance(lease, Life) and (lease.failed or lease.ends <= now)
+        if is_stuck or _outlives_lease(version, world):
             yield version, hold.message

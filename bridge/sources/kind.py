@@ -83,7 +83,8 @@ class NewCredential:
         labels: Labels that link the Docker secret to the credential: always the role, and either
             both lease and accessor or neither. If one is missing, the credential is revoked at
             once, since nobody could renew or revoke it later.
-        let_go: Revokes the credential if its Docker secret could not be created.
+        let_go: Revokes the credential if its Docker secret could not be created. Returns False
+            if the credential may still be valid.
         files: Contents that only the kind can produce, such as keystores, by file name.
     """
 

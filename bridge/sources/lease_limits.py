@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from bridge.errors import VaultRefused
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 
 if TYPE_CHECKING:
@@ -19,10 +21,28 @@ class Limit(NamedTuple):
     setting: str
 
 
+def tune_rule(source: Source) -> Rule:
+    """Return the rule with which OpenBao shows the TTLs of a mount that is not tuned."""
+    return Rule(
+        f"sys/mounts/{_mount_of(source)}/tune", ("read",), "read the mount's maximum lease TTL"
+    )
+
+
 def engine_limit(vault: Vault, source: Source) -> Limit:
     """Return the limit of the mount that has a role."""
-    max_ttl = vault.leases.roles.max_lease_ttl(source.mount, f"roles/{source.role_name}")
-    return _mount_limit(source.mount, max_ttl)
+    return _mount_limit(_mount_of(source), engine_ttls(vault, source).max_ttl)
+
+
+def engine_ttls(vault: Vault, source: Source) -> RoleDocument:
+    """Return the TTLs of the mount that has a role; 0 for those that are not known."""
+    return vault.leases.roles.effective(_mount_of(source), f"roles/{source.role_name}")
+
+
+def _mount_of(source: Source) -> str:
+    if not source.has_lease:
+        return source.mount
+    # The path is MOUNT/creds/ROLE. The ``mount`` of a `leased` one is only its first segment.
+    return f"{source.mount}/{source.place}".rsplit("/", 2)[0]
 
 
 def custody_limits(vault: Vault) -> list[Limit]:
@@ -46,7 +66,7 @@ def custody_period(vault: Vault) -> Limit | None:
     if not period:
         return None
     mount = _token_mount_limit(vault)
-    if 0 < mount.seconds < period:
+    if mount.seconds < period:  # also if it is not known
         return mount
     return Limit(period, "`token_period` of the custody's token role")
 
@@ -63,13 +83,11 @@ def _custody_limits(vault: Vault) -> Iterator[Limit]:
         yield Limit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
     if token_role.get("token_period"):
         return  # the mount limits each renewal of a periodic token, but not its lifetime
-    mount = _token_mount_limit(vault)
-    if mount.seconds:
-        yield mount
+    yield _token_mount_limit(vault)
 
 
 def _token_mount_limit(vault: Vault) -> Limit:
-    return _mount_limit("auth/token", vault.leases.roles.mount("auth/token/create").max_ttl)
+    return _mount_limit("auth/token", vault.leases.roles.max_lease_ttl("auth/token", "create"))
 
 
 def _mount_limit(mount: str, seconds: float) -> Limit:

@@ -49,7 +49,7 @@ class LeasingKind(Kind[S, M]):
             issued.fields,
             issued.issued,
             lease_labels(issued.lease, issued.accessor, source.role_name) | ttl,
-            lambda: vault.leases.let_go(issued.accessor),
+            lambda: vault.leases.discard(issued.lease, issued.accessor),
         )
 
     def custody_rules(self, source: S) -> tuple[Rule, ...]:

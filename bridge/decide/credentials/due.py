@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from bridge.decide.context import Context
 from bridge.decide.credentials.chains import has_former_chain
 from bridge.decide.credentials.crashes import why_suspected
+from bridge.decide.credentials.left_users import awaits_correction
 from bridge.decide.credentials.stage import Generation, forced_from, generation_of
 from bridge.decide.credentials.usable import rolled_back, usable_of
 from bridge.decide.versions.aliases import aliases_of, needs_generation
@@ -191,7 +192,7 @@ def _shares_a_lockout(version: SecretVersion, context: Context) -> bool:
 def _is_rotation_open(usable: Sequence[Generation], target: Target, context: Context) -> bool:
     """Return whether the rotation to the newest generation is unfinished."""
     swarm, newest = context.swarm, usable[0].mirror
-    former = [g.mirror for g in usable[1:]]
+    former = [g.mirror for g in usable[1:] if not awaits_correction(g.mirror, context)]
     has_third_user = newest.identity.source.ending != Ending.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:

@@ -15,6 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.requests import Do, Request, asked_for
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.user_place import place_label
 from bridge.model.text.times import instant, moment, timestamp
 from bridge.model.versions.documents import (
     NEVER_ROTATED,
@@ -80,7 +81,7 @@ def mint(
         version=number,
         content=secret.content,
         docker_name=docker_name,
-        labels=labels | position | requester_labels,
+        labels=labels | place_label(document) | position | requester_labels,
         reason=reason,
         why=why,
         role=role,

@@ -142,7 +142,9 @@ def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[So
         if version.leased is None or version.leased.ended or version.instance != desired.instance:
             continue
         source = version.identity.source
-        if source.namespace != namespace or version.id not in swarm.used_ids:
+        # Only its role shows whether the revocation of a database user will reach it.
+        is_needed = version.id in swarm.used_ids or bool(version.leased.user_place)
+        if source.namespace != namespace or not is_needed:
             continue
         if source.ending == Ending.ROTATION:
             roles[source] = None

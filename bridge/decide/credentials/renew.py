@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import Due
+from bridge.decide.credentials.left_users import after_lease, miss_of, missed_user, record_place
 from bridge.decide.credentials.revoke import (
     absent_users,
     clear_up,
@@ -53,6 +54,9 @@ JITTER = 0.1
 NEVER_MORE_OFTEN = 1.0
 """Minimum seconds between two renewals of one lease, however little Vault grants."""
 
+_CLEARLY_LATER = 2.0
+"""Seconds by which a renewal must follow an event to be seen as later; TTLs are whole seconds."""
+
 _CREDENTIAL_NAMES = {
     Ending.LEASE: "lease",
     Ending.ROTATION: "password",
@@ -86,22 +90,47 @@ def tend(
     for generation in generations:
         if generation.stage == Stage.ENDED:
             continue
-        is_frozen = frozen and not is_revocation_requested(generation.mirror, context.swarm)
-        may_retire = generation.mirror.id in due_ids and not is_frozen
-        if generation.stage == Stage.ALIVE and not may_retire:
-            newest = generation is generations[0]
-            issue_reason = target.create.why if newest and target and target.create else ""
-            need = _keep(generation, due, newest=newest, issue_reason=issue_reason, context=context)
-            if not newest and context.swarm.is_lost(generation.mirror.id):
-                need = replace(need, why="only tasks on nodes that are down have it")
+        version = generation.mirror
+        is_frozen = frozen and not is_revocation_requested(version, context.swarm)
+        miss = miss_of(version, context.vault) if generation.lease else None
+        # A revocation that is sure to miss its user would spend the lease for nothing.
+        is_suspended = is_frozen or bool(miss and miss.correction)
+        may_retire = version.id in due_ids and not is_suspended
+        if left := after_lease(generation, context):
+            need = left
+        elif generation.stage == Stage.ALIVE and not may_retire:
+            need = _keep_alive(generation, generations[0], target, due, context)
         else:
-            need = _need_by_stage(generation, target, context, ends=may_retire, frozen=is_frozen)
+            need = _need_by_stage(generation, target, context, ends=may_retire, frozen=is_suspended)
         decisions.append(need.decision)
-        if hold := unattempted_revocation(generation, target, due_ids, context, frozen=is_frozen):
+        hold = unattempted_revocation(generation, target, due_ids, context, frozen=is_frozen)
+        if miss and _is_due_to_end(generation, due_ids):
+            hold = missed_user(version, miss)
+        if hold:
             decisions.append(Decision(holds=(hold,)))
             need = Need("its revocation is held up")
         conditions.append(_condition(generation, need))
     return total(decisions), tuple(reversed(conditions))
+
+
+def _is_due_to_end(generation: Generation, due_ids: frozenset[str]) -> bool:
+    return generation.mirror.id in due_ids or generation.stage == Stage.RETIRING
+
+
+def _keep_alive(
+    generation: Generation,
+    newest: Generation,
+    target: Target | None,
+    due: Due | None,
+    context: Context,
+) -> Need:
+    """Return the next step of a valid generation that is not retired in this cycle."""
+    is_newest = generation is newest
+    issue_reason = target.create.why if is_newest and target and target.create else ""
+    need = _keep(generation, due, newest=is_newest, issue_reason=issue_reason, context=context)
+    if not is_newest and context.swarm.is_lost(generation.mirror.id):
+        need = replace(need, why="only tasks on nodes that are down have it")
+    return replace(need, decision=need.decision + record_place(generation, context))
 
 
 def _need_by_stage(
@@ -158,11 +187,14 @@ def _condition(generation: Generation, need: Need) -> LeaseCondition:
         ends = lease.ends
     elif generation.unknown:
         ends = generation.unknown.ends
+    hard_end = generation.hard_end
+    if generation.doubted_at is not None:
+        hard_end = min(ends, hard_end or ends)  # no later time is known until a renewal succeeds
     return LeaseCondition(
         version=generation.mirror.identity.version,
         lease_ends=ends or None,
         custody_ends=custody.ends if custody else None,
-        hard_end=generation.hard_end,
+        hard_end=hard_end,
         next=need.following,
         next_at=need.at,
         because=need.why,
@@ -260,6 +292,10 @@ def _keep_lease(generation: Generation, now: float) -> tuple[float | None, Decis
         and (generation.trouble or not _is_at_max_ttl(lease, generation.longest))
     ):
         renew_at = _renew_at(version, lease)
+        if generation.doubted_at is not None:
+            renew_at = min(renew_at, generation.doubted_at + _CLEARLY_LATER)
+        if generation.trouble:
+            renew_at = min(renew_at, now)  # only another try shows that the cause is gone
         decision = _renewal_if_due(
             renew_lease(version, _longest_retry_pause(lease, now)), renew_at, now
         )

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from bridge.decide.context import Context
 from bridge.decide.decision import NOTHING, Decision
-from bridge.model.cycle.actions import Tend, TendGeneration, action_key
+from bridge.model.cycle.actions import Tend, TendGeneration, action_key, mint_key
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
@@ -54,6 +54,7 @@ class Generation:
         ready_at: The time from which its credential works; None once that has passed.
         outdated, final, rejected, revoked_issuer: As in ``CredentialState``.
         dead: The evidence that its credential no longer works, although Vault may still have it.
+        doubted_at: Since when its role fails to issue, if no renewal has succeeded after that.
     """
 
     mirror: SecretVersion
@@ -72,6 +73,7 @@ class Generation:
     rejected: str = ""
     revoked_issuer: str = ""
     dead: str = ""
+    doubted_at: float | None = None
 
     @property
     def live(self) -> bool:
@@ -188,12 +190,27 @@ def _with_limits(generation: Generation, context: Context) -> Generation:
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
     generation = replace(
-        generation, hard_end=_hard_end(generation, role), ready_at=_ready_at(version, context)
+        generation,
+        hard_end=_hard_end(generation, role),
+        ready_at=_ready_at(version, context),
+        doubted_at=_doubted_at(generation, context),
     )
     # A token that was never renewed keeps its short TTL, so a crash leaves no credential behind.
     if custody and not (custody.renewed or custody.period or custody.foreign):
         return replace(generation, stage=Stage.PROVISIONAL)
     return generation
+
+
+def _doubted_at(generation: Generation, context: Context) -> float | None:
+    """Return since when renewals are in doubt: they need Vault's own database login too."""
+    lease = generation.lease
+    failure = context.memory.backoffs.get(mint_key(generation.mirror.secret))
+    if lease is None or failure is None or failure.since is None:
+        return None
+    if failure.reason not in (Reason.VAULT_REFUSED, Reason.DATABASE_UNREACHABLE):
+        return None
+    granted_at = lease.ends - lease.granted
+    return failure.since if granted_at < failure.since else None
 
 
 def _ready_at(version: SecretVersion, context: Context) -> float | None:

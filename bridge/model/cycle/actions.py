@@ -129,6 +129,11 @@ class MintGeneration:
     request: str = ""
 
     @property
+    def is_urgent(self) -> bool:
+        """Whether the secret's credentials are all lost, failed or about to expire."""
+        return self.untried
+
+    @property
     def summary(self) -> str:
         """One line that describes the action."""
         credential = f"a new credential of {self.source}"
@@ -481,13 +486,18 @@ Chain = tuple[Action, ...]
 """A sequence of actions, each depending on the previous one. A failure aborts only its chain."""
 
 
+def mint_key(secret: str) -> str:
+    """Return the backoff key for issuing a secret's next generation."""
+    return f"mint {secret}"
+
+
 def action_key(action: Action) -> str:
     """Return an action's backoff key, which is stable across cycles for the same intent."""
     match action:
         case CreateSecret():
             return f"create {action.docker_name}"
         case MintGeneration():
-            return f"mint {action.secret}"
+            return mint_key(action.secret)
         case TendGeneration():
             return f"{action.step} {action.docker_name}"
         case Annotate():

@@ -99,6 +99,9 @@ class Backoff:
         service: The name of the service that the action updates; empty if none.
         issuer: The ``issuer`` of a failed ``MintGeneration``. Another one cancels the backoff.
         request: The ``request`` of a failed ``MintGeneration``. A new one cancels the backoff.
+        since: For a ``MintGeneration``: the first failure with this ``reason`` and ``request``.
+        leases_left: The number of these failures that may have left a credential valid.
+        is_slowed: Whether ``until`` is hours away for that reason.
     """
 
     tries: int
@@ -111,10 +114,14 @@ class Backoff:
     service: str = ""
     issuer: str = ""
     request: str = ""
+    since: float | None = None
+    leases_left: int = 0
+    is_slowed: bool = False
 
     def shifted(self, seconds: float) -> Backoff:
         """Return a copy for a clock that was set forward by ``seconds``."""
-        return replace(self, until=self.until + seconds)
+        since = None if self.since is None else self.since + seconds
+        return replace(self, until=self.until + seconds, since=since)
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,6 +260,7 @@ class Outcome:
         set_aside: The reason why ``precheck`` quarantined a new credential; empty if it did not.
         content_dates: The dates with which a version was created; None if all its content is new.
         created: The Docker secret that commits the version that the action created, if any.
+        lease_left: Whether a credential that could not be used may still be valid.
     """
 
     action: Action
@@ -263,3 +271,4 @@ class Outcome:
     set_aside: str = field(default="", kw_only=True)
     content_dates: ContentDates | None = field(default=None, kw_only=True)
     created: DockerSecret | None = field(default=None, kw_only=True, compare=False)
+    lease_left: bool = field(default=False, kw_only=True)

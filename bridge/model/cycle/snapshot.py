@@ -188,7 +188,7 @@ def _read_plain(raw: list[Any]) -> object:
     name, *values = raw
     value_type = _PLAIN_TYPES[name]
     # Earlier releases send fewer fields for these.
-    strict = value_type not in (IssuerDocument, Life)
+    strict = value_type not in (IssuerDocument, Life, RoleDocument)
     arguments = dict(
         zip((attribute.name for attribute in fields(value_type)), values, strict=strict)
     )

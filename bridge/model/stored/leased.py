@@ -18,6 +18,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import text_of
 from bridge.model.reasons import Reason
+from bridge.model.stored.user_place import USER_LEFT, USER_PLACE
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     Life,
@@ -79,6 +80,8 @@ class Leased:
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
             it answers, RFC 3339; empty if that path was not read when it was mirrored.
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
+        user_place: For a database user: the ``UserPlace`` of its role when it was issued.
+        user_left: Why the user may have outlived its lease; empty if nothing suggests that.
     """
 
     role: str
@@ -100,6 +103,8 @@ class Leased:
     crashes: int = 0
     requests_after: str = ""
     chain: str = ""
+    user_place: str = ""
+    user_left: str = ""
 
     @property
     def is_tracked(self) -> bool:
@@ -139,6 +144,8 @@ class Leased:
             crashes=int(crashes) if crashes.isdecimal() else 0,
             requests_after=labels.get(REQUESTS_AFTER, ""),
             chain=labels.get(CHAIN, ""),
+            user_place=labels.get(USER_PLACE, ""),
+            user_left=labels.get(USER_LEFT, ""),
         )
 
 

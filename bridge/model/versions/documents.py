@@ -99,10 +99,12 @@ class RoleDocument:
     Attributes:
         default_ttl: A lease's lifetime when it is issued, and after each renewal.
         max_ttl: A lease's maximum lifetime, including all renewals.
+        user_place: For a database role: its ``UserPlace``, as in the label; otherwise empty.
     """
 
     default_ttl: float
     max_ttl: float
+    user_place: str = field(default="", kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

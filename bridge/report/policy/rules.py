@@ -105,6 +105,11 @@ def trigger_rules(vault: VaultSettings) -> tuple[Rule, ...]:
     return (Rule(path, ("read",), "read the poll trigger"),)
 
 
+_TOKEN_TUNING = Rule(
+    "sys/mounts/auth/token/tune", ("read",), "let `vault-bridge check` read how long tokens last"
+)
+
+
 def token_role_rule(vault: VaultSettings) -> Rule | None:
     """Return the rule with which `check` reads the custody token role; None if there is no role."""
     if vault.custody is None:
@@ -153,7 +158,8 @@ def rules_of(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) 
     secrets.update(tree.place for tree in desired.trees)
     rules: list[Rule] = []
     for source in desired.sources:
-        rules += rules_for(source)[: None if source in secrets else 1]
+        only_versions = not (source in secrets or source.leased)  # a path of ``rotate_on``
+        rules += rules_for(source)[: 1 if only_versions else None]
     for source in desired.sources:
         outline = kind_of(source).outline_rule(source) if source in secrets else None
         rules += (outline,) if outline else ()
@@ -166,7 +172,7 @@ def rules_of(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) 
     rules += (*leases, *kept)
     rules += () if vault.custody else creds_rules(desired)
     role = token_role_rule(vault) if leases else None
-    rules += (role,) if role else ()
+    rules += (role, _TOKEN_TUNING) if role else ()
     rules += (*bridge_rules(desired, vault), *signing_rules(vault), *own_rules(vault))
     return tuple(dict.fromkeys(rules))
 

@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from bridge.errors import VaultError, VaultRefused, VaultUnreachable
+from bridge.errors import NOT_UNDERSTOOD, LeaseLeft, VaultError, VaultRefused
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
@@ -28,6 +28,9 @@ __all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
 
 LONGEST = "87600h"
 """Renewal increment for a custody token. Vault caps it at its maximum, which sets the expiry."""
+
+_UNTIL_REVOKED = (0.05, 0.2, 0.75, 2.0)
+"""Seconds before each lookup of a discarded lease; Vault revokes it in the background."""
 
 _UNSET: Json = dict.fromkeys(("no_parent", "no_default_policy", "renewable", "num_uses"))
 """Token parameters to omit: hvac would send its defaults, which a policy may deny."""
@@ -136,6 +139,23 @@ class Leases:
             with suppress(VaultError):
                 self.revoke_token(accessor)
 
+    def discard(self, lease: str, accessor: str) -> bool:
+        """Revoke a new credential that cannot be used; return whether its lease is seen to be gone.
+
+        Its custody token alone does not take a lease of another namespace with it.
+        """
+        self.let_go(accessor)
+        if lease in self.held:
+            return True  # a cache has repeated an answer, so there is no new credential
+        with suppress(VaultError):
+            self.revoke(lease)
+        with suppress(VaultError):
+            for pause in _UNTIL_REVOKED:
+                self._session.http.cancellation.sleep(pause)
+                if self.lease(lease) is None:
+                    return True
+        return False
+
     def _custody_token(self, role: Source, meta: dict[str, str]) -> Json:
         custody = self._custody
         if custody is None:
@@ -159,24 +179,35 @@ class Leases:
 
     def _issued(self, role: Source, token: str, accessor: str) -> Issued:
         try:
-            answer = self._request_credential(role, token) or {"lease_id": "", "data": {}}
-            lease, fields = str(answer["lease_id"]), answer["data"]
-            ttl, renewable = int(answer.get("lease_duration") or 0), bool(answer.get("renewable"))
+            answer = self._request_credential(role, token) or {"lease_id": ""}
+            lease = str(answer["lease_id"] or "")
         except HttpError as error:
             raise _issue_error(error, role) from None
-        except (KeyError, TypeError, ValueError):
-            raise VaultUnreachable("Vault's answer is not understood") from None
+        except NOT_UNDERSTOOD as error:
+            raise LeaseLeft(error) from None  # without its id, no lookup confirms its end
         if not lease:
             hint = "name a path that creates credentials, as in rabbitmq/creds/ROLE"
             raise VaultRefused(Reason.VAULT_REFUSED, f"{role} answers without a lease", hint=hint)
-        if not lease.startswith(role.lease_prefix) or not isinstance(fields, dict):
-            raise VaultUnreachable(f"Vault's answer for {role} is not understood")
+
+        fields = answer.get("data")
+        user = fields.get("username") if isinstance(fields, dict) else None
+        lookup = None
+        try:
+            lookup = self._new_lease(lease, role)
+            return _usable(role, answer, lookup, accessor)
+        except VaultRefused as error:
+            is_gone = self.discard(lease, accessor)
+            if is_gone and lookup:  # missing a lease that was never found proves nothing
+                raise
+            raise LeaseLeft(error, user) from None
+
+    def _new_lease(self, lease: str, role: Source) -> Json:
         for pause in (*CATCH_UP, 0.0):  # a standby may not have the lease yet
             if lookup := self.lease(lease):
-                issue_time = str(lookup["issue_time"])
-                return Issued(lease, accessor, fields, issue_time, ttl=ttl, renewable=renewable)
+                return lookup
             self._session.http.cancellation.sleep(pause)
-        raise VaultUnreachable(
+        raise VaultRefused(
+            Reason.VAULT_REFUSED,
             f"Vault does not find the lease that it has just issued for {role}",
             hint="a standby may be far behind; point `vault.address` at the active node",
         )
@@ -269,6 +300,27 @@ class Leases:
         """Revoke a custody token, and with it any lease that it owns."""
         with updating():
             self._session.writes.tokens.revoke_accessor(accessor)
+
+
+def _usable(role: Source, answer: Json, lookup: Json, accessor: str) -> Issued:
+    """Return the credential in an answer. Raises ``VaultRefused`` if the bridge cannot hold it."""
+    lease = str(answer["lease_id"])
+    if not lease.startswith(role.lease_prefix):
+        message = f"{role} answers with the lease of another path"
+        hint = "name the path as Vault has it, without a namespace or a gateway's alias"
+        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
+    try:
+        return Issued(
+            lease,
+            accessor,
+            {**answer["data"]},
+            str(lookup["issue_time"]),
+            ttl=int(answer.get("lease_duration") or 0),
+            renewable=bool(answer.get("renewable")),
+        )
+    except NOT_UNDERSTOOD:
+        message = f"Vault's answer for {role} is not understood"
+        raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
 
 def _reports_missing(error: HttpError, user: str) -> bool:

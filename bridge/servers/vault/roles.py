@@ -10,11 +10,16 @@ from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
+from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, refusal
+from bridge.servers.vault.user_places import user_place_of
 
 VAULTS_OWN_MAX = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
+
+_SERVER_TTLS_KEPT = 300.0
+"""Seconds between two reads of the server's TTLs, which only its restart changes."""
 
 
 class Roles:
@@ -23,6 +28,8 @@ class Roles:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._mounts: dict[str, RoleDocument] = {}
+        self._tunings: dict[tuple[str, RoleDocument], tuple[float, RoleDocument]] = {}
+        self._no_namespaces: set[str] = set()
 
     def definition(self, role: Source, *, patient: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
@@ -40,20 +47,32 @@ class Roles:
         data = self.definition(role, patient=patient)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        return self.capped(role, f"{role.mount}/roles/{role.role_name}", data, patient=patient)
+        self.require_own_namespace(role, patient=patient)
+        mount = self.effective(role.mount, f"roles/{role.role_name}", patient=patient)
+        return _capped_by(mount, role, data)
+
+    def require_own_namespace(self, role: Source, *, patient: bool) -> None:
+        """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
+        first, *rest = f"{role.mount}/{role.place}".split("/")
+        if len(rest) < len(("mount", "creds", "role")) or first in self._no_namespaces:
+            return
+        mounts: Json = {}
+        with suppress(HttpError, NotVault):  # only a namespace has a `sys/` of its own
+            api_path = f"{quote(first)}/sys/internal/ui/mounts"
+            mounts = data_of(self._session.read(api_path, patient=patient))
+        if "secret" not in mounts:
+            self._no_namespaces.add(first)
+            return
+        raise VaultRefused(
+            Reason.VAULT_REFUSED,
+            f"{role} is in the namespace {first}, and the bridge holds leases only in its own",
+            hint="give this secret to a bridge whose `vault.namespace` is the engine's",
+        )
 
     def capped(self, role: Source, api_path: str, data: Json, *, patient: bool) -> RoleDocument:
         """Return the TTLs in a role's definition, capped by those of its mount."""
-        mount = self.mount(api_path, patient=patient)
-        try:
-            default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
-        except (KeyError, TypeError, ValueError):
-            message = f"Vault's answer on the role of {role} is not understood"
-            raise VaultUnreachable(message) from None
-        max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULTS_OWN_MAX)
-        return RoleDocument(
-            min(default_ttl or mount.default_ttl or VAULTS_OWN_MAX, max_ttl), max_ttl
-        )
+        mount, folder, name = api_path.rsplit("/", 2)
+        return _capped_by(self.effective(mount, f"{folder}/{name}", patient=patient), role, data)
 
     def find(self, role: Source, api_path: str, *, patient: bool) -> Json | None:
         """Read a role at an API path; None if the engine keeps no roles there."""
@@ -85,11 +104,25 @@ class Roles:
 
     def max_lease_ttl(self, mount: str, below: str) -> float:
         """Read a mount's effective maximum lease TTL, also on OpenBao; 0 if that is not granted."""
-        with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
-            return self.mount(f"{mount}/{below}").max_ttl or float(
-                data_of(self._session.read(f"sys/mounts/{quote(mount)}/tune"))["max_lease_ttl"]
-            )
-        return 0.0
+        return self.effective(mount, below).max_ttl
+
+    def effective(self, mount: str, below: str, *, patient: bool = True) -> RoleDocument:
+        """Read a mount's TTLs, or the server's where it has none; 0 for those that are not known.
+
+        Args:
+            below: A path in the mount on which the bridge has some capability.
+        """
+        own = self.mount(f"{mount}/{below}", patient=patient)
+        if own.default_ttl and own.max_ttl:
+            return own
+        now = boot_clock()
+        due, ttls = self._tunings.get((mount, own), (now, own))
+        if due <= now:
+            with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
+                answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", patient=patient)
+                ttls = _ttls_of(data_of(answer))
+            self._tunings[mount, own] = now + _SERVER_TTLS_KEPT, ttls
+        return ttls
 
     def mount(self, path: str, *, patient: bool = True) -> RoleDocument:
         """Read the TTLs of the mount that serves a path; 0 for those that Vault does not report.
@@ -99,10 +132,24 @@ class Roles:
         """
         with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
             answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
-            config = data_of(answer)["config"]
-            default_ttl, max_ttl = config["default_lease_ttl"], config["max_lease_ttl"]
-            self._mounts[path] = RoleDocument(float(default_ttl), float(max_ttl))
+            self._mounts[path] = _ttls_of(data_of(answer)["config"])
         return self._mounts.get(path, RoleDocument(0.0, 0.0))
+
+
+def _ttls_of(tuning: Json) -> RoleDocument:
+    return RoleDocument(float(tuning["default_lease_ttl"]), float(tuning["max_lease_ttl"]))
+
+
+def _capped_by(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
+    try:
+        default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
+    except (KeyError, TypeError, ValueError):
+        message = f"Vault's answer on the role of {role} is not understood"
+        raise VaultUnreachable(message) from None
+    max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULTS_OWN_MAX)
+    default_ttl = min(default_ttl or mount.default_ttl or VAULTS_OWN_MAX, max_ttl)
+    place = user_place_of(data)
+    return RoleDocument(default_ttl, max_ttl, user_place=place.write() if place else "")
 
 
 def _is_unrouted(error: HttpError) -> bool:

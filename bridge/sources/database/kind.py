@@ -12,6 +12,7 @@ from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level, to_grant
+from bridge.model.stored.user_place import UserPlace
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
@@ -24,8 +25,9 @@ from bridge.sources.checks import (
     sql_of,
 )
 from bridge.sources.database.source import DatabaseRole
+from bridge.sources.database.statements import check_definers, check_user_place
 from bridge.sources.kind import keys_of
-from bridge.sources.lease_limits import custody_limits, engine_limit
+from bridge.sources.lease_limits import custody_limits, engine_limit, tune_rule
 from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import Mistakes, of_credential
 
@@ -68,7 +70,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         """Return the rules for the bridge's own token, which creates no credential itself."""
         api_path = f"{source.mount}/roles/{source.role}"
         role_rule = Rule(api_path, ("read",), "read the role's TTLs")
-        return (role_rule, _tune_rule(source))
+        return (role_rule, tune_rule(source))
 
     def check(
         self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float
@@ -92,7 +94,10 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         for limit in reversed(limits):
             if not limit.seconds:
                 message = f"leases may be shorter, since the bridge may not read {limit.setting}"
-                yield Finding(Level.WARNING, where, message + to_grant(_tune_rule(source)))
+                if limit is limits[0]:
+                    yield Finding(Level.WARNING, where, message + to_grant(tune_rule(source)))
+                else:  # the policies of earlier releases lack the rule for tokens
+                    yield Finding(Level.NOTE, where, f"{message}: write the policy again")
             elif limit.seconds <= role.max_ttl:
                 role = RoleDocument(min(role.default_ttl, limit.seconds), limit.seconds)
                 cap = (
@@ -100,11 +105,8 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
                     " says"
                 )
         yield from check_role(source, role, desired, cap)
+        yield from check_user_place(source, UserPlace.read(seen.user_place), where)
         yield from check_revocation(source, definition, where)
-
-
-def _tune_rule(source: DatabaseRole) -> Rule:
-    return Rule(f"sys/mounts/{source.mount}/tune", ("read",), "read the mount's maximum lease TTL")
 
 
 _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
@@ -124,6 +126,8 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
     """
     creation = sql_of(role.get("creation_statements"))
     revocation = sql_of(role.get("revocation_statements")).strip()
+    if _MYSQL.search(creation):
+        yield from check_definers(source, creation, revocation, where)
     # A role's statements replace Vault's default ones, and a MySQL user never expires by itself.
     if _MYSQL.search(creation) and revocation and not _DISABLES_USER.search(revocation):
         message = (

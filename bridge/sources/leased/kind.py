@@ -8,18 +8,21 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from bridge.decide.credentials.split import split_credentials
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import Exit, LeaseLeft, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Duration, VaultPath
 from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.user_place import UserPlace
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_whole_login, span
 from bridge.sources.database.kind import check_role
+from bridge.sources.database.statements import check_user_place
 from bridge.sources.kind import NewCredential, keys_of
+from bridge.sources.lease_limits import tune_rule
 from bridge.sources.leased.source import LeasedPath, digest_of
 from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import Mistakes, mapping, of_credential, of_precheck
@@ -95,6 +98,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
     def look(self, vault: Vault, source: LeasedPath, *, patient: bool) -> Document:
         """Return the role's lease durations, if the engine has roles and keeps them there."""
         roles = vault.leases.roles
+        roles.require_own_namespace(source, patient=patient)
         for api_path in source.role_paths:
             role = roles.find(source, api_path, patient=patient)
             if role is None:
@@ -112,16 +116,19 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         """Refuse a lease that would be replaced before it is ready."""
         credential = super().accept(vault, source, issued)
         if not issued.renewable and issued.ttl <= 2 * source.delay:
-            credential.let_go()
             message = f"leases of {source} last {span(issued.ttl)} and cannot be renewed"
             hint = "give them more than twice `ready_after`"
-            raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
+            refusal = VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
+            if credential.let_go() is False:
+                raise LeaseLeft(refusal, issued.fields.get("username"))
+            raise refusal
         return credential
 
     def rules(self, source: LeasedPath) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token. Without Vault the engine is not known."""
         why = "see the role, which engines keep below roles/ or role/"
-        return tuple(Rule(api_path, ("read",), why) for api_path in source.role_paths)
+        rules = tuple(Rule(api_path, ("read",), why) for api_path in source.role_paths)
+        return (*rules, tune_rule(source)) if rules else ()
 
     def check(
         self, vault: Vault, source: LeasedPath, seen: Document, desired: Desired, now: float
@@ -145,6 +152,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         unknown = "whether it accepts the request and has the fields that are used"
         if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
             yield from check_role(source, seen, desired)
+            yield from check_user_place(source, UserPlace.read(seen.user_place), where)
         else:
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"

@@ -114,7 +114,13 @@ def life_of(source: PkiRole, limits: RoleDocument) -> float:
 
 
 def check_lifetime(
-    source: PkiRole, limits: RoleDocument, issuer: IssuerDocument, desired: Desired, now: float
+    source: PkiRole,
+    limits: RoleDocument,
+    issuer: IssuerDocument,
+    desired: Desired,
+    now: float,
+    *,
+    is_known: bool = True,
 ) -> Iterator[Finding]:
     """Report whether the time from a renewal to the expiry outlasts two rolls and an outage."""
     lifetime = life_of(source, limits)
@@ -126,6 +132,12 @@ def check_lifetime(
             yield Finding(Level.WARNING, where, message)
         if problem := source.why_no_certificate(issuer, now):
             yield Finding(Level.ERROR, where, problem, Exit.HELD)
+        elif not is_known and remaining >= needed:
+            message = (
+                f"how long certificates of {source} last is not known, since the bridge may not"
+                f" read the server's TTLs: {requests.WRITE_THE_POLICY}"
+            )
+            yield Finding(Level.NOTE, where, message)
         elif remaining < needed:
             message = (
                 f"a certificate is renewed when {span(remaining)} of {span(lifetime)} are left,"

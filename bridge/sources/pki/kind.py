@@ -23,6 +23,7 @@ from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_rules
 from bridge.sources.kind import InUse, Kind, Prepared, keys_of
+from bridge.sources.lease_limits import tune_rule
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import (
     check_abilities,
@@ -167,6 +168,7 @@ class Pki(Kind[PkiRole, PkiSection]):
             _issuer_rule(source),
             Rule(f"{mount}/{source.place}", ("update",), "issue a certificate", PARAMETERS),
             *((revoke,) if source.revoke else ()),
+            tune_rule(source),
         )
 
     def check(
@@ -176,7 +178,8 @@ class Pki(Kind[PkiRole, PkiSection]):
         if not isinstance(seen, IssuerDocument):
             return
         where, issuer_rule = keys_of(source, desired), _issuer_rule(source)
-        needed = tuple(rule for rule in self.rules(source) if rule != issuer_rule)
+        optional = (issuer_rule, tune_rule(source))  # earlier releases' policies lack them
+        needed = tuple(rule for rule in self.rules(source) if rule not in optional)
         lacking = list(check_rules(vault, where, needed))
         yield from lacking
         yield from check_key_pairs(source, desired)
@@ -186,13 +189,14 @@ class Pki(Kind[PkiRole, PkiSection]):
                 yield from check_older_policy(vault, source, issuer_rule, where)
             role = requests.role_of(vault, source)
             limits = requests.limits_of(vault, source, role)
+            is_known = requests.is_lifetime_known(vault, source, role)
             vault_ahead = requests.clock_ahead(vault)
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
         yield from check_abilities(source, role, where)
         yield from check_validity(role, life_of(source, limits), vault_ahead, where, now)
-        yield from check_lifetime(source, limits, seen, desired, now)
+        yield from check_lifetime(source, limits, seen, desired, now, is_known=is_known)
 
 
 def _issuer_rule(source: PkiRole) -> Rule:

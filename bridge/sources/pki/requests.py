@@ -48,9 +48,20 @@ def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[s
 
 def limits_of(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
     """Return the TTLs that apply. Unlike in other engines, the role's replace the mount's."""
-    api_path = f"{source.mount}/roles/{source.role}"
-    unset = {"default_ttl": 0, "max_ttl": 0}
-    mount = vault.leases.roles.capped(source, api_path, unset, patient=True)
+    from bridge.servers.vault.roles import VAULTS_OWN_MAX  # noqa: PLC0415 - it imports hvac
+
+    known = _known_limits(vault, source, role)
+    return RoleDocument(known.default_ttl or VAULTS_OWN_MAX, known.max_ttl or VAULTS_OWN_MAX)
+
+
+def is_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
+    """Return whether ``limits_of`` rests on no guess about the server's own TTLs."""
+    known = _known_limits(vault, source, role)
+    return bool((source.ttl or known.default_ttl) and known.max_ttl)
+
+
+def _known_limits(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
+    mount = vault.leases.roles.effective(source.mount, f"roles/{source.role}")
     return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
 
 

@@ -157,6 +157,10 @@ class FakeLeases:
         except VaultError:
             return
 
+    def discard(self, lease: str, accessor: str) -> bool:
+        self.let_go(accessor)
+        return lease not in self.leases
+
     def lease(self, lease: str) -> Json | None:
         self._authorize("sys/leases/lookup")
         entry = self.leases.get(lease)
@@ -226,9 +230,11 @@ class FakeLeases:
 
     # --- what people do, and time ----------------------------------------------------------------
 
-    def set_role(self, name: str, default_ttl: float, max_ttl: float) -> None:
+    def set_role(
+        self, name: str, default_ttl: float, max_ttl: float, *, user_place: str = ""
+    ) -> None:
         """Create or change a role; it applies to leases from their next renewal."""
-        self._roles[name] = RoleDocument(min(default_ttl, max_ttl), max_ttl)
+        self._roles[name] = RoleDocument(min(default_ttl, max_ttl), max_ttl, user_place=user_place)
         for lease in self.leases.values():
             if lease.role == name:
                 lease.longest = min(lease.longest, max_ttl)

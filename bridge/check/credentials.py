@@ -1,0 +1,30 @@
+"""Runs the checks that need both Vault's roles and the credentials in the swarm."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from bridge.check.moved_users import check_moved_users
+from bridge.check.outage import check_outage
+from bridge.errors import BridgeError
+from bridge.model.configuration.desired import Desired
+from bridge.model.reporting.findings import Finding
+from bridge.model.vault.view import VaultView
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+
+
+def check_credentials(
+    vault: Vault, view: VaultView, swarm: Swarm, desired: Desired, now: float
+) -> Iterator[Finding]:
+    """Report how long an outage may last, and the users that no revocation reaches."""
+    if not any(secret.leased or secret.content.lease for secret in desired.secrets):
+        return
+    swarm_view = None
+    with suppress(BridgeError):  # reported by the check of the swarm
+        swarm_view = look_at_swarm(swarm, desired.instance, now)
+    yield from check_outage(vault, view, desired, now, swarm=swarm_view)
+    if swarm_view:
+        yield from check_moved_users(swarm_view, view, desired.instance)

@@ -1,0 +1,47 @@
+"""Checks that a role's revocation drops the user that it has created, and breaks nothing else."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.user_place import UserPlace
+from bridge.model.versions.source import Source
+
+_GRANT = re.compile(r"\bGRANT\s+([^;]*?)\s+(ON|TO)\b", re.IGNORECASE)
+_DEFINES = re.compile(
+    r"(^|,)\s*(ALL(\s+PRIVILEGES)?|CREATE\s+(VIEW|ROUTINE)|TRIGGER|EVENT)\s*(,|$)", re.IGNORECASE
+)
+_DROPS = re.compile(r"\bDROP\s+USER\b", re.IGNORECASE)
+
+
+def check_user_place(source: Source, place: UserPlace | None, where: str) -> Iterator[Finding]:
+    """Report a role of MongoDB whose revocation looks for its users in the wrong database."""
+    if place and place.misses_its_users:
+        message = (
+            f"{source} creates its users in the database {place.created_in}, but drops them in"
+            f" {place.dropped_in}, so every former user can still log in: set the role's"
+            f" `revocation_statements` to {place.fitting_revocation}, and drop the users of earlier"
+            " leases by hand"
+        )
+        yield Finding(Level.WARNING, where, message)
+
+
+def check_definers(source: Source, creation: str, revocation: str, where: str) -> Iterator[Finding]:
+    """Report a role of MariaDB or MySQL that drops users on whom objects may depend."""
+    drops_user = not revocation or _DROPS.search(revocation)  # so does Vault's default
+    if not drops_user or "definer" in revocation.lower():
+        return
+    danger = (
+        "may define views, triggers, routines or events, which fail once a rotation has dropped"
+        " their definer"
+    )
+    remedy = "take the role of `vault-bridge database setup`, which locks such a user instead"
+    grants = [(granted, word.upper()) for granted, word in _GRANT.findall(creation)]
+    if any(word == "ON" and _DEFINES.search(granted) for granted, word in grants):
+        yield Finding(Level.WARNING, where, f"users of {source} {danger}: {remedy}")
+    elif any(word == "TO" for _, word in grants):
+        # Only the database knows the rights of its own roles.
+        message = f"not checked: whether users of {source} {danger}; if so, {remedy}"
+        yield Finding(Level.NOTE, where, message)
