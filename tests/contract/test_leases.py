@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -59,9 +60,9 @@ def _assert_no_handle_leaks(side: LeaseSide, error: VaultError) -> None:
 
 
 def test_role_reports_its_ttls(side: LeaseSide) -> None:
-    assert side.client.role(side.source) == RoleDocument(20.0, 60.0)
+    assert replace(side.client.role(side.source), user_place="") == RoleDocument(20.0, 60.0)
     side.role(100.0, 60.0)
-    assert side.client.role(side.source) == RoleDocument(60.0, 60.0)
+    assert replace(side.client.role(side.source), user_place="") == RoleDocument(60.0, 60.0)
 
 
 def test_missing_role_or_mount_has_its_own_reason(side: LeaseSide) -> None:
