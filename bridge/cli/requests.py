@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing
-from functools import update_wrapper
+from functools import partial, update_wrapper
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -20,6 +20,7 @@ from bridge.model.stored.requests import Until
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
+    from bridge.decide.expected import Expected
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan
@@ -81,13 +82,16 @@ def _command_callback(
     def run(
         options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **arguments: Any
     ) -> None:
+        from bridge.operate.fresh_read import read_through_leader
         from bridge.operate.requests import Operator
+        from bridge.runtime.clock import Clock
         from bridge.runtime.processes import this_account
         from bridge.servers.swarm import Swarm
 
         configuration, desired, docker = _load_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
-            operator = Operator(swarm, desired, by=this_account())
+            read_vault = partial(read_through_leader, swarm, desired.instance, Clock())
+            operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
             summary = make_request(operator, **arguments)
             if not options.as_json:
                 say(summary)
@@ -101,10 +105,20 @@ def _command_callback(
                 elif wait and configuration:
                     until = Until(wait) if isinstance(wait, str) else Until.ROLLED
                     name = arguments["name"]
+                    for warning in operator.expect_latest_writes(name):
+                        say(warning, err=True)
+                    expected = operator.expected
                     plan = _follow(
-                        options, configuration, swarm, name, timeout, until, afresh=afresh
+                        options,
+                        configuration,
+                        swarm,
+                        name,
+                        timeout,
+                        until,
+                        afresh=afresh,
+                        expected=expected,
                     )
-                    code = _report_outcome(options, plan, name, back=back)
+                    code = _report_outcome(options, plan, name, expected, back=back)
             finally:
                 done = code == Exit.DONE
                 if options.as_json:
@@ -160,6 +174,7 @@ def _follow(
     until: Until,
     *,
     afresh: bool,
+    expected: Sequence[Expected],
 ) -> Plan:
     """Wait until a request is carried out, and return the plan that follows.
 
@@ -181,18 +196,26 @@ def _follow(
             afresh=afresh,
             tell=print_progress,
             show=screen.publish,
+            expected=expected,
         )
 
 
-def _report_outcome(options: Options, plan: Plan, name: str, *, back: bool) -> Exit:
+def _report_outcome(
+    options: Options, plan: Plan, name: str, expected: Sequence[Expected], *, back: bool
+) -> Exit:
     """Print the failures and holds after a request, and return the exit code."""
     from bridge.report.status.exits import exit_code, outcome
     from bridge.report.status.messages import words_of
 
     result = outcome(plan, name, back=back)
     code = exit_code(result)
-    if code != Exit.DONE and not options.as_json:
-        for line in words_of(*result.conditions, holds=result.holds):
+    lines = [line for each in expected for line in each.mismatches(plan)]
+    if code != Exit.DONE:
+        lines = list(words_of(*result.conditions, holds=result.holds))
+    elif lines:
+        code = Exit.HELD
+    if not options.as_json:
+        for line in lines:
             say(encode.line(line), err=True)
     return code
 
@@ -235,9 +258,10 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.
 
-    They stay there until Vault has a version newer than those set aside, or until `resume`. Without
-    `--to`, each further `rollback` goes back one version more. It warns of a version that was
-    declared unused, and returns to a destroyed one only with `--to`. Needs only the swarm.
+    They stay there until the next write to Vault, or until `resume`. A write just before the
+    command counts as the newest version, and is set aside. Without `--to`, each further `rollback`
+    goes back one version more. It warns of a version that was declared unused, and returns to a
+    destroyed one only with `--to`. Needs only the swarm.
     """
     return operator.rollback(name, to, reason)
 
@@ -289,6 +313,7 @@ def approve(
 ) -> str:
     """Allow the newest version to be rolled to more services than `limits.max_services`.
 
+    That is the version which Vault has now, and never a later one.
     Without NAME, approve every version that waits for approval.
     """
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)

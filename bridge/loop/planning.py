@@ -10,8 +10,10 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.cadence import full_read_pause
+from bridge.decide.context import Context
 from bridge.decide.resolve import Asked, resolve
 from bridge.decide.reuse.planner import Planner
+from bridge.decide.written_together import other_paths
 from bridge.loop.watch import Watch
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory, Outcome
@@ -108,17 +110,28 @@ class Planning:
                 swarm = self._watch.swarm.read_again(ids)
                 if swarm is not cycle.world.swarm:
                     cycle = self._decide_on(swarm, cycle, memory)
-            elif paths := paths_to_confirm(due, cycle.world) - read_paths:
-                # The latest poll may be minutes old, and a version may be destroyed by now (I15).
-                read_paths |= paths
-                world = self._watch.read_again(cycle.world, paths)
-                if world is not cycle.world:
-                    cycle = self.decide(cycle.resolved, world, memory)
+            elif (world := self._with_paths_read(cycle, memory, read_paths)) is not cycle.world:
+                cycle = self.decide(cycle.resolved, world, memory)
             else:
                 break
         if needs_full_read(due):
             self._read_for_writes_at = self._clock.boot()
         return cycle
+
+    def _with_paths_read(self, cycle: Cycle, memory: Memory, read_paths: set[Source]) -> World:
+        """Read the paths that the due writes rest on, and add them to ``read_paths``.
+
+        The latest poll may be minutes old. A version may be destroyed by now (I15), or another
+        secret of its service may have changed with it.
+        """
+        due, world = cycle.due, cycle.world
+        others = other_paths(due, Context(cycle.resolved.desired, world, memory, self._clock()))
+        paths = (paths_to_confirm(due, world) | others.paths) - read_paths
+        paths |= self._watch.take_requested(world.swarm)  # the reads above may have found a request
+        if not paths:
+            return world
+        read_paths |= paths
+        return self._watch.read_again(world, paths, delay=others.delay)
 
     def remember(self, cycle: Cycle, memory: Memory, outcomes: Iterable[Outcome]) -> Memory:
         """Return the memory for the next cycle."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, cast
 
 from bridge.apply.actions import Applier
@@ -38,6 +39,8 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import InvalidatingSwarm
+from bridge.observe.vault.requests import read_versions
+from bridge.operate.fresh_read import answer_commands
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import Lifecycle, StateLog
 from bridge.runtime.clock import Clock
@@ -279,6 +282,9 @@ class Reconciler:
 
     def _act(self, cycle: Cycle, *, vault: bool) -> Step:
         """Finish a cycle in which this bridge leads."""
+        read = partial(read_versions, self._wiring.vault)
+        answer_commands(self._wiring.swarm, cycle.resolved.desired, cycle.world, read, self._clock)
+
         # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
         if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.due)):
             cycle = self._planning.after_full_read(cycle, self._memory)

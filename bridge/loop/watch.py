@@ -13,6 +13,7 @@ from dataclasses import replace
 from bridge.config import Configuration
 from bridge.decide.cadence import SECOND_LOOK
 from bridge.decide.credentials.lifetimes import former_roles
+from bridge.decide.requested import path_of
 from bridge.decide.resolve import Asked, resolve
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
@@ -21,7 +22,6 @@ from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
 from bridge.model.stored.leased import GenerationView
-from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_YET, VaultView
 from bridge.model.versions.source import Source
@@ -36,6 +36,9 @@ __all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Watch"]
 
 CONFIRM = 2.0
 """Most seconds that an update waits for Vault to confirm that its version still exists."""
+
+LONGEST_CONFIRM = 8.0
+"""The limit of that wait if ``max_rps`` lengthens it, for a service with hundreds of paths."""
 
 
 class Watch:
@@ -77,7 +80,7 @@ class Watch:
         self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
         self._generations: Mapping[str, GenerationView] = {}
-        self._requests: Mapping[str, OperatorRequest] = {}
+        self._commands: set[tuple[str, object]] = set()
 
     @contextmanager
     def watching(self, ring: Callable[[], object]) -> Iterator[None]:
@@ -149,7 +152,9 @@ class Watch:
         triggered = view.triggered
         answers_trigger = triggered != self._view.triggered
         swarm = self.swarm.look_at_all() if answers_trigger else self.swarm.look()
-        if self._read_for_new_requests(swarm):
+        requested = self.take_requested(swarm)
+        if outdated := [s for s in requested if not vault or view.at(s) == NOT_YET]:
+            self._watcher.read_again(outdated, CONFIRM)
             view = self._watcher.view()
         view, resolved = self._follow_sources(World(view, swarm))
         now = self._clock()
@@ -170,24 +175,33 @@ class Watch:
         refused = self._rechecks.refusals(self._desired.secrets, swarm.mirrors)
         return World(view, swarm, self._verifier.found(), refused_logins=refused), resolved
 
-    def _read_for_new_requests(self, swarm: SwarmView) -> bool:
-        """Read the paths that operators' new requests are about; return whether there were any.
+    def take_requested(self, swarm: SwarmView) -> set[Source]:
+        """Return the paths and roles of the secrets that got a command since the previous call.
 
-        A command such as `adopt` follows a write to Vault, which a path at rest does not show yet.
+        A command often follows a write to Vault, which no poll has seen yet.
         """
-        names = [name for name, wish in swarm.wishes.items() if wish != self._requests.get(name)]
-        self._requests = swarm.wishes
-        if not (names and self._watcher.is_slowed_at_rest):
-            return False
-        self._watcher.read_again(self._sources_named(names), CONFIRM)
-        return True
+        commands = {*swarm.wishes.items(), *swarm.approvals.items(), *swarm.resumed.items()}
+        names = {name for name, _ in commands - self._commands}
+        self._commands = commands
+        if not names:
+            return set()
+        sources = set()
+        for secret in self._desired.secrets:
+            if not names.isdisjoint(("", secret.name)):
+                sources |= {secret.source, path_of(secret) or secret.source}
+        self._watcher.hurry(0.0)  # Vault may have just been unsealed
+        return sources
 
-    def read_again(self, world: World, sources: Collection[Source]) -> World:
+    def read_again(self, world: World, sources: Collection[Source], *, delay: float = 0.0) -> World:
         """Reread some paths; return the updated world, or the identical object if none changed.
 
-        Waits for at most ``CONFIRM`` seconds, so that a Vault outage stops no rollout.
+        The wait for answers is short, so that a Vault outage stops no rollout.
+
+        Args:
+            delay: As for ``VaultWatcher.read_again``.
         """
-        self._watcher.read_again(sources, CONFIRM)
+        timeout = min(CONFIRM + len(sources) / self._max_rps, LONGEST_CONFIRM)
+        self._watcher.read_again(sources, timeout, delay=delay)
         view = self._watcher.view()
         changed = {
             source: view.at(source)

@@ -6,11 +6,12 @@ This needs only Docker: each read of the swarm shows the remaining work.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from bridge.decide.awaited import Awaited, awaited, maybe_due, next_held_by, obstacle, unended
 from bridge.decide.cadence import ELECTION
 from bridge.decide.cycle import decide
+from bridge.decide.expected import Expected
 from bridge.decide.inferred import infer_vault
 from bridge.decide.remember import remember
 from bridge.decide.resolve import resolve
@@ -52,6 +53,7 @@ def follow(
     afresh: bool = False,
     tell: Callable[[str], object] = lambda _: None,
     show: Callable[[CycleReport], object] = lambda _: None,
+    expected: Sequence[Expected] = (),
 ) -> Plan:
     """Wait until a request was carried out and no service is rolling; return the final plan.
 
@@ -62,6 +64,7 @@ def follow(
             bridge knows that, so nothing must happen for ``QUIET`` seconds.
         tell: Called with a progress message whenever there is something new to wait for.
         show: Called with a report after each read of the swarm.
+        expected: Versions that must be mirrored first.
 
     Raises:
         WishRefused: The bridge refused the request.
@@ -79,6 +82,7 @@ def follow(
         plan = decide(resolved, world, memory, now)
         show(CycleReport(at=now, took=0.0, world=world, plan=plan))
         waiting = wait.remaining(request, plan, view, now)
+        waiting = waiting or _unmirrored(expected, desired.instance, view, plan, holder)
         if not waiting:
             return plan
         waiting = wait.explained(waiting, request, plan, world, holder)
@@ -90,6 +94,21 @@ def follow(
             raise NotFollowed(message, hint="`vault-bridge status` shows its progress")
         memory = remember(resolved, memory, world, (), now)
         time.sleep(LOOK)
+
+
+def _unmirrored(
+    expected: Sequence[Expected], instance: str, view: SwarmView, plan: Plan, holder: Holder | None
+) -> Awaited | None:
+    """Return the first expected version that the swarm lacks. Raises ``NotFollowed``."""
+    for each in expected:
+        if not each.is_ahead_of(view.mirrors_of(instance, each.secret)):
+            continue
+        text = f"version {each.version} of {each.secret}"
+        if cause := each.why_unusable(view, holder.seen if holder else {}):
+            hint = f"`vault-bridge status {each.secret}` gives the next steps"
+            raise NotFollowed(f"{text} is not mirrored: {cause}", hint=hint)
+        return Awaited(text, frozenset({text})).held_up_by(next_held_by(each.secret, view, plan))
+    return None
 
 
 def _read_swarm(

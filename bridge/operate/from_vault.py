@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 
-from bridge.decide.credentials.due import rotation_request
+from bridge.decide.inferred import without_vault
+from bridge.decide.requested import ApprovalRequest
 from bridge.decide.vault_requests import (
     BadRequest,
     VaultRequest,
@@ -14,15 +15,16 @@ from bridge.decide.vault_requests import (
     require_not_overtaken,
     understand,
 )
-from bridge.decide.versions.approvals import approval_for, for_next_generation
 from bridge.model.advice.spelling import Spelling
-from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.stored.requests import NEXT_GENERATION, Approval
+from bridge.model.configuration.desired import Desired
+from bridge.model.stored.requests import Approval
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.vault_reads import FreshPaths
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import instant
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
+from bridge.operate.fresh_read import read_paths
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 
@@ -80,11 +82,10 @@ class VaultOperator(Operator):
         origin: Origin,
         clock: Callable[[], float],
     ) -> None:
-        super().__init__(swarm, desired, by=origin.by, clock=clock)
+        super().__init__(swarm, desired, by=origin.by, clock=clock, read_vault=self._read_paths)
         self._view = view
         self._origin = origin
         self._only_version: int | None = None
-        self._is_for_one = False
         self.changes = LabelChanges()
 
     def understand(self, fields: dict[str, object]) -> VaultRequest:
@@ -105,7 +106,7 @@ class VaultOperator(Operator):
             return self.resume(name, why)
         if request.command == "retry":
             return self.retry(name, why)
-        self._only_version, self._is_for_one = request.version, bool(name)
+        self._only_version = request.version
         return self.approve(
             name, why, all_waves=request.all_waves, outside_windows=request.outside_windows
         )
@@ -116,69 +117,23 @@ class VaultOperator(Operator):
 
     # --- the version that an approval reaches ----------------------------------------------------
 
-    def _approval_of(self, name: str, terms: Approval, view: SwarmView) -> Approval | None:
-        """Approve only what existed, or was requested, when the request was written."""
-        versions = self._versions(view, name)
-        approval = approval_for(terms, versions, view)
-        secret = next((s for s in self._secrets(view) if s.name == name), None)
-        if secret and self._is_for_one:
-            # The bridge may not have seen yet what was written just before the request.
-            if secret.leased:
-                approval = self._of_requested_generation(secret, terms, versions) or approval
-            else:
-                approval = self._of_current_version(secret, terms, approval, versions)
-        if approval is None:
-            return None
-        if self._came_later(approval, versions):
-            if not self._is_for_one:
-                return None
-            raise BadRequest(
-                f"version {approval.version} of {name} is newer than this request",
-                hint="write the request again if you mean that version",
-            )
-        if self._only_version not in (None, approval.version):
+    def _read_paths(self, secrets: Sequence[str]) -> FreshPaths:
+        desired = without_vault(self._desired, self._view)
+        return read_paths(desired, secrets, self._origin.read_versions, self._clock)
+
+    def _approvals(
+        self, name: str, request: ApprovalRequest, fresh: FreshPaths
+    ) -> dict[str, Approval]:
+        if name and fresh.error:
+            # Its writer reads only `done` or `refused`, and would overlook a warning.
+            raise BadRequest(fresh.error, hint="write the request again once that path can be read")
+        approvals = super()._approvals(name, request, fresh)
+        approval = approvals.get(name)
+        if approval and self._only_version not in (None, approval.version):
             raise BadRequest(
                 f"the version of {name} that waits is {approval.version}, not that one"
             )
-        return approval
-
-    def _of_current_version(
-        self,
-        secret: DesiredSecret,
-        terms: Approval,
-        of_mirrored: Approval | None,
-        versions: list[SecretVersion],
-    ) -> Approval | None:
-        """Return the approval of Vault's current version, which need not be mirrored yet."""
-        document = self._origin.read_versions(secret.source)
-        readable = secret.source.versions(document, self._clock())
-        current = next((i for i in readable if i.version == document.current), None)
-        if current is None:
-            raise BadRequest(f"{secret.source} has no current version", hint="write one first")
-        if all(version.identity != current for version in versions):
-            return replace(terms, version=current.version, created=current.created)
-        return of_mirrored if of_mirrored and of_mirrored.covers(current) else None
-
-    def _of_requested_generation(
-        self, secret: DesiredSecret, terms: Approval, versions: list[SecretVersion]
-    ) -> Approval | None:
-        """Return the approval of the generation that ``lease.rotate_on`` has requested, if any."""
-        path = secret.lease.rotate_on
-        if not (path and versions and terms.outside_windows):
-            return None
-        rotation = rotation_request(path, self._origin.read_versions(path), versions[0])
-        if rotation is None or self._is_later(rotation.created):
-            return None
-        return for_next_generation(terms, versions)
-
-    def _came_later(self, approval: Approval, versions: list[SecretVersion]) -> bool:
-        if approval.created == NEXT_GENERATION:
-            rotation = self._view.wishes.get(versions[0].secret)
-            return rotation is not None and self._is_later(rotation.at)
-        version = next((v for v in versions if approval.covers(v.identity)), None)
-        if version and version.requested:
-            return self._is_later(version.requested.created)  # a generation is as old as its cause
-        return self._is_later(approval.created)
+        return approvals
 
     def _is_later(self, time: str) -> bool:
         try:

@@ -1,7 +1,8 @@
 """Writes operators' requests to the swarm, for the running bridge to carry out.
 
-This needs only Docker. A request that the swarm's state rules out is refused at once. The running
-bridge decides the rest, and ``operate.follow`` waits for its answer.
+This needs only Docker: the leader reads Vault for a request that chooses a version. A request that
+the present state rules out is refused at once. The running bridge decides the rest, and
+``operate.follow`` waits for its answer.
 """
 
 from __future__ import annotations
@@ -12,30 +13,29 @@ from dataclasses import replace
 from typing import Any
 
 from bridge import encode
+from bridge.decide.expected import Expected
 from bridge.decide.inferred import without_vault
+from bridge.decide.requested import (
+    ApprovalRequest,
+    NotApproved,
+    path_of,
+    with_deletions,
+)
 from bridge.decide.trees import tree_of
-from bridge.decide.versions.approvals import approval_for, with_earlier
+from bridge.decide.versions.approvals import with_earlier
 from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
 from bridge.decide.versions.commands import (
-    chosen,
-    destroyed_hint,
-    destroyed_message,
-    former_of,
-    instead_of_former,
     joined,
     lifted,
-    preceding,
 )
 from bridge.decide.versions.content_change import cannot_resync
-from bridge.decide.versions.rollback_targets import rollback_targets
-from bridge.decide.versions.withheld import Facts, Purpose
+from bridge.decide.versions.kept_out import unmirrored_writes
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
 from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import opening_of
 from bridge.model.cycle.leadership import Holder
-from bridge.model.reasons import Reason
 from bridge.model.stored.requests import (
     APPROVED,
     WISH,
@@ -50,12 +50,15 @@ from bridge.model.stored.requests import (
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.state_size import MAX_REASON, shortened
+from bridge.model.stored.vault_reads import FreshPaths
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
-from bridge.model.text.times import moment, timestamp
-from bridge.model.versions.documents import Deletion
-from bridge.model.versions.source import Ending
+from bridge.model.text.times import exact_timestamp, moment, timestamp
+from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.source import Ending, Source
 from bridge.observe.swarm.read import look_at_swarm
+from bridge.operate.refusal import WishRefused as WishRefused  # noqa: PLC0414 - a released path
+from bridge.operate.rollback import with_target, with_target_if_newer
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
@@ -67,6 +70,8 @@ _PAUSED_AFTER_LOSS = (
     " {resume}, which lifts every pause."
 )
 
+_STAY = "`--to` with the version in use keeps a recent write out"
+
 _MAX_ACCOUNT = 256
 
 RECORDED = 7 * 86400.0
@@ -77,12 +82,6 @@ class NoSuchSecret(BridgeError):
     """The name is neither in the configuration nor among the mirrored secrets."""
 
     exit_code = Exit.USAGE
-
-
-class WishRefused(BridgeError):
-    """An operator's request cannot be carried out."""
-
-    exit_code = Exit.HELD
 
 
 class ReasonTooLong(BridgeError):
@@ -97,8 +96,10 @@ class Operator:
     Args:
         by: The account of the operator, for the evidence.
         clock: Seconds since the epoch, from a clock that nobody sets while it runs.
+        read_vault: Reads the paths of the named secrets now. Without it, the swarm alone counts.
 
     Attributes:
+        expected: The versions that its requests lead to.
         has_requested: Whether it has stored a request that a bridge has yet to carry out.
     """
 
@@ -111,12 +112,16 @@ class Operator:
         *,
         by: str = "",
         clock: Callable[[], float] | None = None,
+        read_vault: Callable[[Sequence[str]], FreshPaths] | None = None,
     ) -> None:
+        self._read_vault = read_vault
         self._swarm = swarm
         self._desired = desired
         self._by = shortened(by, _MAX_ACCOUNT)
         self._clock = clock or Clock()
+        self._read_began = 0.0
         self.has_requested = False
+        self.expected: list[Expected] = []
 
     def pause(self, name: str, why: str) -> str:
         """Hold the rollouts of a secret, or of all secrets if no name is given.
@@ -195,33 +200,40 @@ class Operator:
         Raises:
             WishRefused: There is no such version in the swarm, or none is usable.
         """
-        view = self._read_swarm()
-        versions, secret = self._versions(view, name), ""
-        named = to is not None
-        if isinstance(to, str):
-            secret, to = to, _version_number(to, name, versions)
-        if to is None:
-            former = _rollback_target(name, versions, view.wishes.get(name))
-            to, secret = former.identity.version, former.docker_name
-        elif all(version.identity.version != to for version in versions):
-            available = ", ".join(f"v{version.identity.version}" for version in versions) or "none"
-            raise WishRefused(f"version {to} of {name} is not mirrored; there are: {available}")
-        if any(m.identity.version == to and m.leased and m.leased.over for m in versions):
-            raise WishRefused(
-                f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is no longer valid",
-                hint=f"`vault-bridge rotate {name}` makes a new credential",
+        view, fresh = self._read_both(name)
+        versions = self._versions(view, name)
+        path = _kv_path(versions)
+        document = fresh.documents.get(path) if path else None
+        versions = with_deletions(versions, document, self._clock())
+        unmirrored = unmirrored_writes(document, versions)
+        is_unchecked = path is not None and document is None
+        pending = view.wishes.get(name)
+
+        request = self._request(Do.ROLLBACK, why)
+        if is_unchecked:
+            request = replace(request, written_until=exact_timestamp(self._clock()))
+        elif unmirrored:
+            request = replace(request, written_until=unmirrored[0].created)
+        try:
+            request, target = with_target(
+                request, name, to, versions, pending, vault_is_ahead=bool(unmirrored)
             )
-        request = self._request(Do.ROLLBACK, why, to=to, secret=secret)
-        target = chosen(versions, request)
-        if target is None:
-            message = f"version {to} of {name} was removed from the swarm"
-            raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
-        if target.deletion:
-            if not named:
-                hint = _hint_after_deletion(target, versions)
-                raise WishRefused(_deletion_message(target), hint=hint)
-            request = replace(request, deletion=target.deletion.value)
-        return self._submit(name, request, versions, view, way_back(name, request, versions, view))
+        except WishRefused as refusal:
+            if is_unchecked and self._read_vault and to is None:
+                hint = f"{refusal.hint}. {_not_read(name, fresh)}: {_STAY}"
+                raise WishRefused(refusal.message, hint=hint) from None
+            raise
+        if is_unchecked and to is None:
+            request = with_target_if_newer(request, versions, pending)
+
+        lines = [way_back(name, request, versions, view)]
+        if unmirrored:
+            lines.append(f"Version {unmirrored[0].version}, which no service has, is set aside.")
+        if is_unchecked and self._read_vault:
+            lines.append(_unchecked_rollback_line(name, request, fresh))
+        identity = target.identity
+        self.expected = [Expected(secret=name, version=identity.version, created=identity.created)]
+        return self._submit(name, request, versions, view, "\n".join(lines))
 
     def retry(self, name: str, why: str) -> str:
         """Retry versions that were set aside after a failure, and blocked rollouts, at once.
@@ -312,8 +324,8 @@ class Operator:
         Raises:
             WishRefused: Nothing waits for an approval.
         """
-        view = self._read_swarm()
         self._require_something_to_pass(name, all_waves=all_waves, outside_windows=outside_windows)
+        view, fresh = self._read_both(name)
         terms = Approval(
             version=0,
             created="",
@@ -323,25 +335,26 @@ class Operator:
             all_waves=all_waves,
             outside_windows=outside_windows,
         )
-        names = [name] if name else [s.name for s in self._secrets(view) if s.services]
-        approvals = {
-            n: with_earlier(approval, view.approvals.get(n))
-            for n in names
-            if (approval := self._approval_of(n, terms, view))
-        }
+        request = ApprovalRequest(terms=terms, swarm=view, is_later=self._is_later)
+        approvals = self._approvals(name, request, fresh)
+        unchecked = self._unchecked(name, view, fresh, "a newer write there needs another approval")
         if not approvals:
             is_leased = any(s.name == name and s.leased for s in self._secrets(view))
             hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
             raise WishRefused(
                 f"no version of {name or 'any secret'} waits for approval",
-                hint=hint if is_leased and outside_windows else "",
+                hint=" ".join(unchecked) or (hint if is_leased and outside_windows else ""),
             )
         put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
         warnings = self._store(view, put)
         lines = [
             _approved_line(n, approval, view, self._spelling) for n, approval in approvals.items()
         ]
-        return "\n".join((*lines, *warnings))
+        self.expected = [
+            Expected(secret=n, version=approval.version, created=approval.created)
+            for n, approval in approvals.items()
+        ]
+        return "\n".join((*lines, *unchecked, *warnings))
 
     def _require_something_to_pass(
         self, name: str, *, all_waves: bool, outside_windows: bool
@@ -361,8 +374,50 @@ class Operator:
             hint += f", and {for_windows} for those that wait for a window"
         raise WishRefused(message, hint=hint)
 
-    def _approval_of(self, name: str, terms: Approval, view: SwarmView) -> Approval | None:
-        return approval_for(terms, self._versions(view, name), view)
+    def _approvals(
+        self, name: str, request: ApprovalRequest, fresh: FreshPaths
+    ) -> dict[str, Approval]:
+        """Return the approvals of one secret, or of all. Raises ``WishRefused`` only for one."""
+        view = request.swarm
+        secrets = {secret.name: secret for secret in self._concerned(name, view)}
+        approvals = {}
+        for each in secrets or filter(None, [name]):
+            secret = secrets.get(each)
+            result = request.resolve(secret, self._versions(view, each), _document(secret, fresh))
+            if isinstance(result, Approval):
+                approvals[each] = with_earlier(result, view.approvals.get(each))
+            elif isinstance(result, NotApproved) and name:
+                raise WishRefused(result.message, hint=result.hint)
+        return approvals
+
+    def _unchecked(self, name: str, view: SwarmView, fresh: FreshPaths, effect: str) -> list[str]:
+        """Return the warning about paths that were not read, if there are any."""
+        secrets = self._concerned(name, view)
+        names = [s.name for s in secrets if path_of(s) and _document(s, fresh) is None]
+        if not (names and self._read_vault):
+            return []
+        subject = names[0] if len(names) == 1 else f"{len(names)} secrets"
+        return [f"{_not_read(subject, fresh)}: {effect}."]
+
+    def expect_latest_writes(self, name: str) -> list[str]:
+        """Let ``--wait`` await what Vault has now; return the warnings to print."""
+        is_leased = any(secret.name == name and secret.leased for secret in self._desired.secrets)
+        if self.expected or is_leased:
+            return []  # the request has named its version, or the bridge issues it
+        view, fresh = self._read_both(name)
+        for secret in self._concerned(name, view):
+            document = fresh.documents.get(secret.source)
+            versions = view.mirrors_of(self._desired.instance, secret.name)
+            for write in unmirrored_writes(document, versions)[:1]:
+                self.expected.append(
+                    Expected(
+                        secret=secret.name,
+                        version=write.version,
+                        created=write.created,
+                        is_named=False,
+                    )
+                )
+        return self._unchecked(name, view, fresh, "a newer write there is not awaited")
 
     def forget(self, name: str, why: str) -> str:
         """Release a secret that is no longer in the configuration.
@@ -387,7 +442,30 @@ class Operator:
             )
         return self._submit(name, request, versions, view, message)
 
-    # --- the swarm -------------------------------------------------------------------------------
+    # --- the servers -----------------------------------------------------------------------------
+
+    def _read_both(self, name: str) -> tuple[SwarmView, FreshPaths]:
+        """Read the paths of one secret, or of all, and then the swarm."""
+        self._read_began = self._clock()
+        has_no_path = any(s.name == name and not path_of(s) for s in self._desired.secrets)
+        if self._read_vault is None or has_no_path:
+            return self._read_swarm(), FreshPaths()
+        names = [name] if name else [s.name for s in self._concerned("", self._read_swarm())]
+        fresh = self._read_vault(names)
+        return self._read_swarm(), fresh
+
+    def _is_later(self, time: str) -> bool:
+        """Return whether something was written while the command waited for its read.
+
+        A time in the future only shows that Vault's clock is ahead.
+        """
+        return self._read_began < moment(time) <= self._clock()
+
+    def _concerned(self, name: str, view: SwarmView) -> list[DesiredSecret]:
+        """Return the secret with this name, or without one all that services have."""
+        if name:
+            return [secret for secret in self._secrets(view) if secret.name == name]
+        return [secret for secret in self._secrets(view) if secret.services]
 
     def _read_swarm(self) -> SwarmView:
         desired = self._desired
@@ -471,6 +549,33 @@ class Operator:
         self.has_requested |= any(label.startswith(WISH) for label in put)
 
 
+def _kv_path(versions: Sequence[SecretVersion]) -> Source | None:
+    """Return the path by the labels, since `rollback` works with an invalid configuration too."""
+    sources = (version.identity.source for version in versions)
+    return next((source for source in sources if not source.leased), None)
+
+
+def _document(secret: DesiredSecret | None, fresh: FreshPaths) -> KvDocument | None:
+    path = path_of(secret) if secret else None
+    return fresh.documents.get(path) if path else None
+
+
+def _not_read(subject: str, fresh: FreshPaths) -> str:
+    cause = fresh.error or "the running bridge has another configuration"
+    return f"Vault was not read for {subject} ({encode.line(cause)})"
+
+
+def _unchecked_rollback_line(name: str, request: OperatorRequest, fresh: FreshPaths) -> str:
+    line = (
+        f"{_not_read(name, fresh)}, so recent writes and deletions are unchecked."
+        " Whatever was written before now stays out."
+    )
+    if request.target_if_newer:
+        stay = f"vault-bridge rollback {name} --to {request.target_if_newer}"
+        line += f" If you meant to undo only such a write, run `{stay}`."
+    return line
+
+
 def _stored_reason(why: str, spelling: Spelling) -> str:
     """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
     if len(why) > MAX_REASON:
@@ -515,50 +620,6 @@ def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spe
         resume = spelling.resume(name, view.pauses)
         line += f". It is {encode.line(pause.text)}. No service is rolled before {resume}"
     return f"{line}."
-
-
-def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersion]) -> int:
-    """Return the version number of a Docker secret. Raises ``WishRefused`` if it is no version."""
-    named = next((version for version in versions if version.docker_name == docker_name), None)
-    if named is None:
-        available = ", ".join(version.docker_name for version in versions) or "none"
-        raise WishRefused(f"{docker_name} is no version of {name}; there are: {available}")
-    return named.identity.version
-
-
-def _rollback_target(
-    name: str, versions: Sequence[SecretVersion], pending: OperatorRequest | None
-) -> SecretVersion:
-    """Return the default target, or else the withheld version that the refusal is about.
-
-    Raises:
-        WishRefused: There is neither.
-    """
-    target = former_of(versions, pending) or preceding(versions, pending)
-    if target is None:
-        message = f"there is no earlier version of {name} that can be used"
-        raise WishRefused(message, hint=instead_of_former(name, versions))
-    return target
-
-
-def _deletion_message(version: SecretVersion) -> str:
-    if version.deletion == Deletion.DESTROYED:
-        return destroyed_message(version)
-    return f"version {version.identity.version} is deleted in Vault, and no earlier one is usable"
-
-
-def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
-    """Name an earlier version if there is one: the deleted one may have leaked."""
-    facts = Facts(is_former=True)
-    older = rollback_targets(versions, deleted, Purpose.COMMAND, lambda _: facts)
-    earlier = [version for version in older if version.declared_unused and not version.has_failed]
-    if not earlier:
-        return destroyed_hint(deleted)
-    number = earlier[0].identity.version
-    return (
-        f"version {number} was declared unused; if its value has not been revoked since,"
-        f" `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
-    )
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:

@@ -22,6 +22,7 @@ pytestmark = pytest.mark.delivery
 _PAGE = "docs/how-to/a-credential-leaked.md"
 
 _COMMANDS = {
+    "window": ("", "--outside-windows"),
     "value: write": ("A value in KV", "leaked="),
     "value: destroy": ("A value in KV", "vault kv destroy"),
     "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
@@ -61,6 +62,13 @@ def test_without_jq_no_value_is_written_awaited_or_destroyed(tmp_path) -> None:
     script = "\n".join((stubs, _block("value: write"), _block("value: destroy")))
     bash(script, tmp_path, {}, 1)
     assert not (tmp_path / "calls").exists()
+
+
+@pytest.fixture
+def lab(lab: Lab) -> Lab:
+    """Poll at the pace that `init` sets."""
+    lab.settings(poll={"at_rest": "30s"})
+    return lab
 
 
 @pytest.fixture

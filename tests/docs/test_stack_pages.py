@@ -101,7 +101,7 @@ class Site:
         for node in self.nodes.names:
             import_haproxy(self.nodes.engine(node), "haproxy:3.0")
 
-    def init(self, options="", *, haproxy=False, at_rest="1s"):
+    def run_init(self, options="", *, haproxy=False):
         example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
         self.sh(instead(example, {"make image\n": ""}))
         self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
@@ -117,6 +117,10 @@ class Site:
         assert "does not expire" in output
         assert output.endswith("vault-bridge deploy\n")
         assert "vault write" not in output
+
+    def init(self, options="", *, haproxy=False, at_rest="1s"):
+        """Run `init`, and shorten the waits in its files; ``test_as_installed`` keeps them."""
+        self.run_init(options, haproxy=haproxy)
         self.hurry()
         self.manager.edit("bridge.yaml", "at_rest: 30s", f"at_rest: {at_rest}")
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")

@@ -79,13 +79,17 @@ class Claims(Machine):
         if status.rows and status.rows[path].state == State.SYNCED:  # `list` has every secret
             self.all_have_the_current_values(path)
         if document and document.former == "unused":
-            self.success_is_true(writes[-1], until_unused=True)
+            self.success_is_true(self.reported_write(path), until_unused=True)
         # `wait` itself refuses a version that is deleted. Check the latest two.
         for wanted in writes[-2:]:
             if self.ledger.fate(wanted) == "readable":
                 for until_unused in (False, True):
                     if status.is_done(self.goal(wanted, until_unused=until_unused)):
                         self.success_is_true(wanted, until_unused=until_unused)
+
+    def reported_write(self, path: str) -> Write:
+        """Return the version that a status speaks of. `wait` names its own."""
+        return self.ledger.writes_to(path)[-1]
 
     def status(self) -> Status:
         """Return the status documents of the latest cycle."""
@@ -138,7 +142,7 @@ class Claims(Machine):
 
     def all_have_the_current_values(self, path: str) -> None:
         """Check ``Synced``. A node that is down reports nothing, so its tasks do not count."""
-        current = self.ledger.writes_to(path)[-1]
+        current = self.reported_write(path)
         used = {value for value in self.ledger.in_use(self.silent_nodes()) if value.secret == path}
         assert used <= current.values, f"{path} is Synced, and {used - current.values} is in use"
 

@@ -155,7 +155,8 @@ class Process:
         self._manager.stale = None
 
     def _make_watcher(self, *arguments: Any) -> VaultWatcher:
-        self._watcher = _EagerWatcher(*arguments)
+        with patch("random.random", lambda: 0.5):  # the slots of the polls must be repeatable
+            self._watcher = _EagerWatcher(*arguments)
         return self._watcher
 
     def _make_swarm_watch(self, *arguments: Any, **named: Any) -> SwarmWatch:
@@ -211,6 +212,8 @@ class _GrantedLease(Lease):
 class _EagerWatcher(VaultWatcher):
     """Reads every source in every cycle, so that a script decides what the bridge knows.
 
+    With ``poll.at_rest`` it keeps the real pace.
+
     Attributes:
         late: Sources whose answers do not arrive for now.
     """
@@ -218,7 +221,8 @@ class _EagerWatcher(VaultWatcher):
     late: Collection[Source] = ()
 
     def catch_up(self) -> None:
-        self._schedule.all_due(self._clock.boot())
+        if not self.is_slowed_at_rest:
+            self._schedule.all_due(self._clock.boot())
         super().catch_up()
 
     def fire(self, writes: Writes) -> None:

@@ -12,7 +12,7 @@ from bridge.model.swarm.links import Key, changed_keys, docker_name_key, secret_
 _LINKED = frozenset(("secrets", "services", "tasks"))
 _BY_SECRET = ("verdicts", "wishes", "pauses", "resumed", "approvals", "refusals", "fields")
 _BY_ID = ("standing_in", "standing_in_files", "needed_files", "unclear")
-_UNUSED_BY_RULES = frozenset(("as_of", "vault_requests", "audit", "copies"))
+_UNUSED_BY_RULES = frozenset(("as_of", "vault_requests", "reads", "audit", "copies"))
 
 
 def changes_everything(before: Context, after: Context) -> bool:

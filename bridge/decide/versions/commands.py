@@ -65,6 +65,9 @@ def cancelled(request: OperatorRequest, pending: OperatorRequest | None) -> tupl
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
     """Return whether an operator has quarantined a version, or a rollback is pending."""
+    versions = tuple(versions)
+    if versions and versions[0].rollback:
+        return True  # what it keeps out is not mirrored yet
     return any(lifted(v, Do.RESUME) for v in versions) or (
         pending is not None and pending.do == Do.ROLLBACK
     )
@@ -81,6 +84,7 @@ def former_of(
     pending: OperatorRequest | None = None,
     *,
     facts_of: Callable[[SecretVersion], Facts] = lambda _: Facts(),
+    vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
     """Return the default target of ``rollback``; None if no earlier version is usable.
 
@@ -88,10 +92,9 @@ def former_of(
         versions: The mirrored versions of a secret, newest first.
         pending: The request that the leader has not carried out yet.
         facts_of: Vault's answers on a version; by default its labels stand for them.
+        vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
     """
-    current, earlier = _current_and_earlier(versions, pending)
-    if current is None:
-        return None
+    current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
     last_good = next((v for v in earlier if v.good and not v.quarantined), None)
 
     def facts(version: SecretVersion) -> Facts:
@@ -107,22 +110,28 @@ def former_of(
 
 
 def preceding(
-    versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
+    versions: Sequence[SecretVersion],
+    pending: OperatorRequest | None = None,
+    *,
+    vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
     """Return the last sound version before the one in use, even if it is withheld."""
-    _, earlier = _current_and_earlier(versions, pending)
+    _, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
     return next(iter(earlier), None)
 
 
 def _current_and_earlier(
-    versions: Sequence[SecretVersion], pending: OperatorRequest | None
+    versions: Sequence[SecretVersion], pending: OperatorRequest | None, *, vault_is_ahead: bool
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
     released = [v for v in versions if not v.withdrawn or _is_released_by(pending, v)]
+    current = None
+    if released and not vault_is_ahead:
+        current = released.pop(0)
     # A failure of one service rules a version out, even after a retry, until it is good.
-    earlier = [version for version in released[1:] if not (version.has_failed or version.is_gone)]
-    return next(iter(released), None), earlier
+    earlier = [version for version in released if not (version.has_failed or version.is_gone)]
+    return current, earlier
 
 
 def instead_of_former(name: str, versions: Sequence[SecretVersion]) -> str:

@@ -19,6 +19,7 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
+from bridge.decide.versions.kept_out import corrected_rollback, rollback_reason
 from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import Command, Step, Steps
@@ -44,6 +45,7 @@ from bridge.model.versions.labels import (
     RETIRED,
     RETIRING,
     ROLL,
+    ROLLBACK,
     UNUSED,
 )
 
@@ -81,6 +83,18 @@ def _carry_out(target: Target, context: Context) -> Chain:
     tree = tree_of(name, target.secret.source, context.desired.trees)
     if tree and request.do == Do.FORGET:
         return _lapse_of_forget(name, request, tree, context)
+    document = context.vault.at(target.secret.source)
+    if corrected := corrected_rollback(request, target.mirrors, document):
+        why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
+        label = f"{WISH}{name}"
+        put, drop = {label: corrected.write()}, {label: request.written}
+        correction = NoteState(name, put, drop, Reason.SUPERSEDED, why)
+        return (correction, *_answer(target, corrected, context))
+    return _answer(target, request, context)
+
+
+def _answer(target: Target, request: OperatorRequest, context: Context) -> Chain:
+    name = target.secret.name
     answer = _evaluate_request(target, request.alone, context)
     if answer is None:
         return ()
@@ -118,7 +132,7 @@ def _evaluate_request(
         case Do.RETRY:
             return _retry(target, request, context.swarm)
         case Do.RESUME:
-            return _drop_marks(target, "an operator asked for it", request)
+            return _resume(target, request)
         case Do.ROTATE:
             return _rotate(target, request)
         case Do.RESYNC:
@@ -235,8 +249,9 @@ def _rollback(
         return destroyed_message(rollback_target)
     if deletion == Deletion.DELETED and not request.deletion:
         return f"version {request.to} is deleted in Vault"
-    why = "an operator rolled back" + (f": {request.why}" if request.why else "")
+    why = rollback_reason(request)
     notes = list(_allow_withheld(target, rollback_target, request))
+    notes += _keep_out(rollback_target, request, target)
     notes += [
         _quarantine_note(version, why, request, context.now)
         for version in target.mirrors
@@ -250,6 +265,29 @@ def _rollback(
             )
         )
     return tuple(notes)
+
+
+def _keep_out(
+    version: SecretVersion, request: OperatorRequest, target: Target
+) -> Iterator[Annotate]:
+    """Leave a rollback on its target, for the writes before it that are not mirrored yet."""
+    # A second rollback takes over from the first, whose target may now be pruned.
+    earlier = (newer.rollback for newer in target.mirrors if newer.order > version.order)
+    rollback = request if request.written_until else next(filter(None, earlier), None)
+    if rollback and version.rollback != rollback:
+        why = f"what was written to Vault by {rollback.written_until} stays out"
+        put = {ROLLBACK: rollback.write()}
+        yield Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
+def _resume(target: Target, request: OperatorRequest) -> tuple[Annotate, ...]:
+    why = "an operator has undone the rollback to it"
+    undone = tuple(
+        Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
+        for version in target.mirrors
+        if version.rollback
+    )
+    return undone + _drop_marks(target, "an operator asked for it", request)
 
 
 def _allow_withheld(

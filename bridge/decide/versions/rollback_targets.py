@@ -10,15 +10,21 @@ from bridge.model.stored.secret_version import SecretVersion
 
 def rollback_targets(
     versions: Iterable[SecretVersion],
-    current: SecretVersion,
+    current: SecretVersion | None,
     purpose: Purpose,
     facts_of: Callable[[SecretVersion], Facts],
 ) -> list[SecretVersion]:
-    """Return the usable versions before ``current``: newest first, and those that failed last."""
+    """Return the usable versions before ``current``: newest first, and those that failed last.
+
+    Args:
+        current: None for a version that is not mirrored yet.
+    """
     sound, failed = [], []
     for version in versions:
         facts = facts_of(version)
-        if version.order >= current.order or not is_usable(version, purpose, facts):
+        if current and version.order >= current.order:
+            continue
+        if not is_usable(version, purpose, facts):
             continue
         if version.is_sound_for(facts.service_id or ""):
             sound.append(version)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bridge.decide.versions.kept_out import quarantine_labels, rollback_keeping_out
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
 from bridge.model.advice.step import (
@@ -340,6 +341,9 @@ def _with_creation(
     if isinstance(creation, CreateSecret):
         if copies:
             creation = _as_resync(creation, remade, _former_copy(target, copies, swarm), swarm)
+        pending = swarm.wishes.get(target.secret.name)
+        if rollback := rollback_keeping_out(current, target.mirrors, pending):
+            creation = replace(creation, labels={**creation.labels, **quarantine_labels(rollback)})
         return replace(target, create=creation)
     if copies:
         return replace(target, not_remade=creation)  # the existing copy stays the target

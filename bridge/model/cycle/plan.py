@@ -12,6 +12,7 @@ from bridge.model.cycle.actions import (
     Annotate,
     Chain,
     CreateSecret,
+    MintGeneration,
     NoteState,
     RemoveSecret,
     RollService,
@@ -156,9 +157,11 @@ def without_postponed(plan: Plan) -> Plan:
 
 
 def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
-    """Return the watched Vault paths of the versions that a plan rolls services to."""
+    """Return the watched paths of the versions that a plan rolls out, and the roles that issue."""
     paths: set[Source] = set()
-    for *_, action in plan.chains:
+    for action in (action for chain in plan.chains for action in chain):
+        if isinstance(action, MintGeneration) and action.source.is_issued_once:
+            paths.add(action.source)
         if not isinstance(action, RollService):
             continue
         for swap in action.swaps:

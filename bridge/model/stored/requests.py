@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any
 
 from bridge.model.advice.spelling import Spelling
+from bridge.model.text.times import instant
 from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
 from bridge.model.versions.source import BY_HAND, Identity
 
@@ -55,6 +56,10 @@ class OperatorRequest:
         secret: For ``rollback``: the name of the target Docker secret, if the version has several
             copies.
         deletion: For ``rollback``: the version's ``Deletion`` that the operator was warned about.
+        written_until: For ``rollback``: versions that were written by then stay out, even if they
+            are mirrored later; RFC 3339. None if a read of Vault has shown that there are none.
+        newest_known, target_if_newer: For a ``rollback`` that chose its target without Vault: the
+            names of the newest Docker secret then, and of the target if Vault had a newer version.
         shape: For ``resync``: the ``Content.shape`` in the command's configuration.
         by: The account that ran the command, self-reported; empty if unknown.
         adopts: For ``adopt``: the hand-made Docker secrets, each with the version that it equals.
@@ -76,6 +81,9 @@ class OperatorRequest:
     adopts: tuple[Adopted, ...] = ()
     then: tuple[OperatorRequest, ...] = ()
     refused_with: tuple[str, ...] | None = None
+    written_until: str | None = None
+    newest_known: str | None = None
+    target_if_newer: str | None = None
     read_from: str = field(default="", repr=False, compare=False)
 
     @property
@@ -100,6 +108,13 @@ class OperatorRequest:
         """The label's value as stored, which may include fields from a newer release."""
         return self.read_from or self.write()
 
+    def keeps_out(self, write: Identity) -> bool:
+        """Return whether a version that is not mirrored yet was written before this rollback."""
+        try:
+            return instant(write.created) <= instant(self.written_until or "")
+        except ValueError:
+            return False
+
     def write(self) -> str:
         """Return the label's value."""
         raw: dict[str, object] = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
@@ -107,7 +122,8 @@ class OperatorRequest:
             raw["refused_with"] = self.refused_with
         optional = {"refused": self.refused, "at_once": self.at_once, "first": self.first}
         optional |= {"secret": self.secret, "shape": self.shape, "by": self.by}
-        optional |= {"deletion": self.deletion}
+        optional |= {"deletion": self.deletion, "written_until": self.written_until}
+        optional |= {"newest_known": self.newest_known, "target_if_newer": self.target_if_newer}
         optional |= {"adopts": [adopted.write() for adopted in self.adopts]}
         optional |= {"then": [request.write() for request in self.then]}
         return json.dumps({**raw, **{key: value for key, value in optional.items() if value}})
@@ -134,6 +150,9 @@ class OperatorRequest:
                 adopts=tuple(map(Adopted.read, raw.get("adopts", ()))),
                 then=tuple(request for text in raw.get("then", ()) if (request := cls.read(text))),
                 refused_with=None if refused_with is None else tuple(map(str, refused_with)),
+                written_until=str(raw.get("written_until", "")) or None,
+                newest_known=str(raw.get("newest_known", "")) or None,
+                target_if_newer=str(raw.get("target_if_newer", "")) or None,
                 read_from=text,
             )
         except (ValueError, KeyError, TypeError, AttributeError):

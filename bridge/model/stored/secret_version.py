@@ -41,6 +41,7 @@ from bridge.model.versions.labels import (
     REQUESTED,
     RETIRED,
     ROLL,
+    ROLLBACK,
     SAME,
     SEALED,
     SHAPE,
@@ -89,6 +90,7 @@ class SecretVersion:
         asked: The operator's request that moves services to or away from it; None if there is none,
             or once they have moved.
         requested: The ``lease.rotate_on`` request that this generation was issued for, if any.
+        rollback: The rollback to this version, if it keeps out writes that were not mirrored yet.
         end_asked: The operator's request to revoke its credential at once, if any.
         failed: When an operator cleared or replaced a failure's quarantine, RFC 3339; otherwise
             empty.
@@ -134,6 +136,7 @@ class SecretVersion:
     asked: OperatorRequest | None = None
     requested: Request | None = None
     end_asked: OperatorRequest | None = None
+    rollback: OperatorRequest | None = None
     failed: str = ""
     file: str = ""
     parts: Mapping[str, StoredFile] = field(default_factory=dict)
@@ -518,6 +521,10 @@ def _deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
     return read_by_name(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
 
 
+def _request_in(labels: Mapping[str, str], label: str) -> OperatorRequest | None:
+    return OperatorRequest.read(labels[label]) if label in labels else None
+
+
 def _read_version(secret: DockerSecret) -> SecretVersion | None:
     labels = secret.labels
     origin = origin_of(labels)
@@ -551,9 +558,10 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         sealed=_seals(marks),
         deploys=_deploys(marks),
         about=service_ids,
-        asked=OperatorRequest.read(labels[ASKED]) if ASKED in labels else None,
+        asked=_request_in(labels, ASKED),
         requested=Request.read(labels[REQUESTED]) if REQUESTED in labels else None,
-        end_asked=OperatorRequest.read(labels[END_ASKED]) if END_ASKED in labels else None,
+        rollback=_request_in(labels, ROLLBACK),
+        end_asked=_request_in(labels, END_ASKED),
         failed=labels.get(FAILED, ""),
         file=labels.get(FILE, ""),
         parts=read_parts(labels) if FILE in labels else _EMPTY_MAP,

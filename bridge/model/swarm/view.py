@@ -19,6 +19,7 @@ from bridge.model.stored.marks import By, RollRecord
 from bridge.model.stored.requests import Approval, Do, FieldsWish, OperatorRequest, Pause
 from bridge.model.stored.same_content import same_content
 from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.stored.vault_reads import VaultRead
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.nodes import Node
@@ -87,6 +88,7 @@ class SwarmView:
         unread: Listed objects that could not be parsed.
         audit: The head of the evidence chain, from the state config; None if there is none.
         vault_requests: The answers to the requests in Vault, from the state config.
+        reads: The reads of Vault that commands wait for, by their ids, from the state config.
         nodes: Fingerprint of the nodes, see ``surroundings_of``.
         unclear: Ids of services that exist, but about which nothing else is known.
         container: The id of this bridge's container; empty outside a container.
@@ -116,6 +118,7 @@ class SwarmView:
     copies: Mapping[str, str] = field(default_factory=dict, repr=False)
     audit: AuditHead | None = None
     vault_requests: RequestLog = field(default_factory=RequestLog)
+    reads: Mapping[str, VaultRead] = field(default_factory=dict)
     unread: tuple[Unread, ...] = ()
     nodes: str = ""
     unclear: frozenset[str] = frozenset()

@@ -50,6 +50,12 @@ def timestamp(seconds: float) -> str:
     return datetime.fromtimestamp(int(seconds), UTC).isoformat().replace("+00:00", "Z")
 
 
+def exact_timestamp(seconds: float) -> str:
+    """Format a time as RFC 3339 in UTC, to the microsecond."""
+    exact = datetime.fromtimestamp(seconds, UTC).isoformat(timespec="microseconds")
+    return exact.replace("+00:00", "Z")
+
+
 UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 
 

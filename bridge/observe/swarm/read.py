@@ -25,6 +25,7 @@ from bridge.model.stored.requests import (
     read_pauses,
     read_wishes,
 )
+from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.file_fields import asks_of
@@ -314,6 +315,7 @@ def _state_fields(config: Json | None) -> dict[str, Any]:
         "fields": read_fields(state),
         "copies": copies_in_state(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
+        "reads": read_by_name(state, READ, VaultRead.read),
         "audit": AuditHead.read(state[AUDIT]) if AUDIT in state else None,
     }
 

@@ -139,7 +139,7 @@ class VaultWatcher:
 
     @property
     def is_slowed_at_rest(self) -> bool:
-        """Whether ``poll.at_rest`` lengthens the period of KV paths."""
+        """Whether ``poll.at_rest`` lengthens the period of KV paths or roles."""
         return self._pace.longest > self._pace.period
 
     def lookup_period(self, requests: int) -> float:
@@ -208,10 +208,17 @@ class VaultWatcher:
                 self._await_answers(refresh, timeout)
         return self.view()
 
-    def read_again(self, sources: Collection[Source], timeout: float) -> None:
-        """Read these sources now, and wait for them unless Vault is down. Raises ``Cancelled``."""
+    def read_again(
+        self, sources: Collection[Source], timeout: float, *, delay: float = 0.0
+    ) -> None:
+        """Read these sources, and wait for them unless Vault is down. Raises ``Cancelled``.
+
+        Args:
+            delay: Seconds to wait first, while threads poll. A one-off read follows its writes.
+        """
         with self._changed:
             if self._threads_running:
+                self._answered.wait_for(lambda: self._answers.down, delay)
                 self._confirming = frozenset(sources)
                 self._schedule.want(sources, -1.0)  # the earliest due time goes first
                 self._await_answers(sources, timeout)

@@ -6,13 +6,12 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from bridge.errors import NOT_UNDERSTOOD, VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
-from bridge.model.text.times import moment
+from bridge.model.text.times import exact_timestamp, moment
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
@@ -92,8 +91,7 @@ def vaults_time(vault: Vault) -> str:
     with suppress(VaultError, *NOT_UNDERSTOOD):  # a gateway may block this path alone
         second = int(vault.health()["server_time_utc"])
         now = now if int(now) == second else second
-    exact = datetime.fromtimestamp(now, UTC).isoformat(timespec="microseconds")
-    return exact.replace("+00:00", "Z")
+    return exact_timestamp(now)
 
 
 def clock_ahead(vault: Vault) -> float:

@@ -47,6 +47,7 @@ class _Operator:
     """Records the latest request, and stores nothing."""
 
     has_requested = False
+    expected = ()
 
     def __init__(self) -> None:
         self.asked: tuple[str, tuple[Any, ...]] = ("", ())
@@ -61,6 +62,9 @@ class _Operator:
             return "It is asked for."
 
         return request
+
+    def expect_latest_writes(self, _name: str) -> list[str]:
+        return []
 
     def follow(
         self,
@@ -89,7 +93,7 @@ def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
     )
     configuration = Configuration(desired_of("api"), servers)
     monkeypatch.setattr(Options, "load", lambda _options, **_: configuration)
-    monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, by: recorder)
+    monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, **_: recorder)
     monkeypatch.setattr(follow_wish, "follow", recorder.follow)
     return recorder
 

@@ -1,0 +1,61 @@
+"""Compare the version that a command has named with what the services have (I16)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bridge.model.cycle.plan import Plan
+from bridge.model.stored.requests import NEXT_GENERATION
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
+from bridge.model.vault.view import Seen, version_of
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Expected:
+    """A version that a command's ``--wait`` has to see.
+
+    Attributes:
+        created: As for ``Approval``.
+        is_named: Whether the command chose it. Otherwise it only has to be mirrored, and the
+            outcome is that of the secret's newest version.
+    """
+
+    secret: str
+    version: int
+    created: str
+    is_named: bool = True
+
+    def is_ahead_of(self, versions: Sequence[SecretVersion]) -> bool:
+        """Return whether neither this version nor a later one is mirrored."""
+        if self.created == NEXT_GENERATION:
+            return all(version.identity.version < self.version for version in versions)
+        return all(moment(version.identity.created) < moment(self.created) for version in versions)
+
+    def why_unusable(self, swarm: SwarmView, vault_errors: Seen) -> str | None:
+        """Return why the leader does not mirror this version; None while it still may."""
+        verdict = swarm.verdicts.get(self.secret)
+        if verdict and moment(verdict.identity.created) >= moment(self.created) > 0:
+            return verdict.message
+        error = vault_errors.get(self.secret)
+        if error and (version_of(error) or 0) >= self.version:
+            return error.message
+        return None
+
+    def mismatches(self, plan: Plan) -> list[str]:
+        """Return a sentence for each service that has another version."""
+        condition = next((c for c in plan.conditions if c.name == self.secret), None)
+        if not self.is_named:
+            return []
+        if condition is None:
+            return [f"{self.secret} is not in the configuration."]
+        sentences = []
+        for service in condition.services:
+            if service.version != self.version:
+                present = "no version" if service.version is None else f"v{service.version}"
+                sentences.append(
+                    f"{service.name} has {present} of {self.secret}, not v{self.version}."
+                )
+        return sentences

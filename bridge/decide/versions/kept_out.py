@@ -1,0 +1,95 @@
+"""Keep out a version that was written before a rollback, and is mirrored after it.
+
+The rollback leaves its request on its target. Such a version's Docker secret is then created with
+its quarantine, so no crash can leave it usable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import instant
+from bridge.model.versions.documents import Document, KvDocument, Unreadable
+from bridge.model.versions.labels import ASKED
+from bridge.model.versions.source import Identity
+
+
+def rollback_reason(request: OperatorRequest) -> str:
+    """Return the reason in the quarantines of a rollback."""
+    return "an operator rolled back" + (f": {request.why}" if request.why else "")
+
+
+def rollback_keeping_out(
+    write: Identity, versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
+) -> OperatorRequest | None:
+    """Return the rollback that followed a write, unless that is mirrored and has its own marks."""
+    if any(version.identity == write for version in versions):
+        return None
+    if pending and pending.refused:
+        pending = None
+    if pending and any(request.do == Do.RESUME for request in (pending, *pending.then)):
+        return None  # that `resume` would not see the new quarantine
+    for rollback in (pending, *(version.rollback for version in versions)):
+        if rollback and rollback.keeps_out(write):
+            return rollback
+    return None
+
+
+def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
+    """Return the labels with which a version that is kept out is created."""
+    mark = Quarantine(By.OPERATOR, rollback.at, rollback_reason(rollback))
+    return {aside_label(): mark.write(), ASKED: rollback.alone.write()}
+
+
+def unmirrored_writes(
+    document: Document | Unreadable | None, versions: Sequence[SecretVersion]
+) -> list[Identity]:
+    """Return Vault's versions after the newest mirrored one, newest first.
+
+    Deleted ones count: whoever deletes a wrong value and then rolls back means that value. Those
+    that an earlier rollback keeps out do not, so that a second rollback goes further back.
+    """
+    if not (isinstance(document, KvDocument) and versions):
+        return []
+    newest = next((v for v in versions if not v.outlived), versions[0]).identity
+    writes = []
+    for number, metadata in sorted(document.versions.items(), reverse=True):
+        write = Identity(newest.source, document.path_created, number, metadata.created)
+        if _follows(write, newest) and not rollback_keeping_out(write, versions):
+            writes.append(write)
+    return writes
+
+
+def _follows(write: Identity, other: Identity) -> bool:
+    # After a restore of Vault, a later write may have a lower number.
+    return write.order > other.order or instant(write.created) > instant(other.created)
+
+
+def corrected_rollback(
+    request: OperatorRequest, versions: Sequence[SecretVersion], document: Document | Unreadable
+) -> OperatorRequest | None:
+    """Return a rollback with another target, if its command missed a write; else None.
+
+    That happens if the command ran while no bridge did, as before `sync`.
+    """
+    by_name = {version.docker_name: version for version in versions}
+    known = by_name.get(request.newest_known or "")
+    target = by_name.get(request.target_if_newer or "")
+    if known is None or target is None:
+        return None
+    writes = [version.identity for version in versions if version.order > known.order]
+    writes += unmirrored_writes(document, versions)
+    if not any(write != known.identity and request.keeps_out(write) for write in writes):
+        return None
+    return replace(
+        request,
+        to=target.identity.version,
+        secret=target.docker_name,
+        newest_known=None,
+        target_if_newer=None,
+        read_from="",
+    )

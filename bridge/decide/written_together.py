@@ -1,0 +1,84 @@
+"""Find the other KV paths of a service, to be read before it gets a new version.
+
+A certificate and its key may be written to two paths at once, and be polled half a minute apart.
+The service would fail on each half of the pair.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from bridge.decide.context import Context
+from bridge.model.cycle.actions import RollService
+from bridge.model.cycle.plan import Plan
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import moment
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.source import Source
+
+TOGETHER = 1.5
+"""Seconds within which two writes count as one change, even without ``rollout.settle``."""
+
+
+@dataclass(frozen=True, slots=True)
+class OtherPaths:
+    """The paths to read before a plan's updates.
+
+    Attributes:
+        delay: Seconds to wait first, because a poll may have come between two writes.
+    """
+
+    paths: frozenset[Source]
+    delay: float
+
+
+def other_paths(plan: Plan, context: Context) -> OtherPaths:
+    """Return the paths that were not read since the change that their service is about to get.
+
+    So a path that many services share is read once in a mass rotation, not once for each.
+    """
+    paths: set[Source] = set()
+    delay = 0.0
+    for *_, action in plan.chains:
+        if not isinstance(action, RollService):
+            continue
+        versions = list(_current_versions(action, context))
+        if not versions:
+            continue
+        complete_at = max(_complete_at(version, context) for version in versions)
+        changed = {version.identity.source for version in versions}
+        for path in _paths_of(action.service_id, context) - changed:
+            if context.vault.asked_at(path) < complete_at and _answers(path, context):
+                paths.add(path)
+                delay = max(delay, min(complete_at - context.now, TOGETHER))
+    return OtherPaths(frozenset(paths), delay)
+
+
+def _current_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
+    """Yield the update's versions that are current in KV; a rollback waits for no other path."""
+    for swap in update.swaps:
+        version = context.swarm.mirror_by_id.get(swap.to_id)
+        seen = context.memory.seen.get(version.secret) if version else None
+        if version and seen and seen[0] == version.identity and not seen[0].source.leased:
+            yield version
+
+
+def _complete_at(version: SecretVersion, context: Context) -> float:
+    """Return the time by which all that belongs to a version was written."""
+    _, seen_at = context.memory.seen[version.secret]
+    written_at = min(moment(version.identity.created), seen_at)  # Vault's clock may be ahead
+    return max(written_at + TOGETHER, seen_at + context.rollout.settle)
+
+
+def _paths_of(service_id: str, context: Context) -> set[Source]:
+    service = context.swarm.service_by_id[service_id]
+    versions = filter(None, map(context.swarm.mirror_by_id.get, service.secret_ids))
+    sources = {version.identity.source for version in versions}
+    return {source for source in sources if not source.leased and source in context.vault.paths}
+
+
+def _answers(path: Source, context: Context) -> bool:
+    """Return whether a read is worth waiting for: one that hangs holds up no other path (I8)."""
+    latest = context.vault.at(path)
+    return not (isinstance(latest, Unreadable) and (latest.hung or latest.everywhere))

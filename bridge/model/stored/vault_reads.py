@@ -1,0 +1,85 @@
+"""A read of Vault that the leader makes for a command, since commands need only Docker.
+
+The command writes a label of the state config, the leader adds its answer, and the command removes
+the label. So the read began after the command did, whatever the clocks say.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from bridge.errors import NOT_UNDERSTOOD
+from bridge.model.versions.documents import KvDocument, KvVersion
+from bridge.model.versions.labels import PREFIX, read_source, source_label
+from bridge.model.versions.source import Source
+
+READ = f"{PREFIX}read."
+
+
+@dataclass(frozen=True, slots=True)
+class FreshPaths:
+    """The metadata of KV paths, read after a request was made.
+
+    Attributes:
+        error: Why a requested path is absent from ``documents``.
+    """
+
+    documents: Mapping[Source, KvDocument] = field(default_factory=dict)
+    error: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class VaultRead:
+    """One command's label.
+
+    Attributes:
+        secrets: The names of the secrets whose paths to read. It cannot name any other path.
+        at: When it was written, RFC 3339.
+        read_from: The label value that this was parsed from, if any.
+    """
+
+    secrets: tuple[str, ...]
+    at: str
+    answer: FreshPaths | None = None
+    read_from: str = field(default="", repr=False, compare=False)
+
+    def write(self) -> str:
+        """Return the label's value: numbers and dates, without writers or custom metadata."""
+        raw: dict[str, object] = {"secrets": self.secrets, "at": self.at}
+        if self.answer:
+            documents = self.answer.documents.items()
+            raw["paths"] = {source_label(path): _write_document(each) for path, each in documents}
+            raw["error"] = self.answer.error
+        return json.dumps(raw)
+
+    @classmethod
+    def read(cls, text: str) -> VaultRead | None:
+        """Parse the label's value; return None if it is damaged."""
+        try:
+            raw = json.loads(text)
+            answer = None
+            if "paths" in raw:
+                paths = raw["paths"].items()
+                documents = {read_source(path): _read_document(each) for path, each in paths}
+                answer = FreshPaths(documents, raw["error"])
+            secrets = tuple(map(str, raw["secrets"]))
+            return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
+        except NOT_UNDERSTOOD:
+            return None
+
+
+def _write_document(document: KvDocument) -> list[object]:
+    versions = {
+        number: [version.created, version.deletion_time, version.destroyed]
+        for number, version in document.versions.items()
+    }
+    return [document.path_created, document.current, versions]
+
+
+def _read_document(raw: list[Any]) -> KvDocument:
+    path_created, current, versions = raw
+    by_number = {int(number): KvVersion(*fields) for number, fields in versions.items()}
+    return KvDocument(str(path_created), int(current), by_number)

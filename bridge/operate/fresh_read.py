@@ -1,0 +1,133 @@
+"""Reads Vault for a command: both ends of ``VaultRead``.
+
+The leader keeps such a read out of its cache. Otherwise `rollback` would start the rollout of the
+very version that it is about to set aside.
+"""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from bridge.decide.requested import path_of
+from bridge.errors import LoginRefused, SwarmError, VaultError, VaultUnreachable
+from bridge.leader.lease import holder_of
+from bridge.model.configuration.desired import Desired
+from bridge.model.cycle.world import World
+from bridge.model.stored.state_size import StateFull, shortened
+from bridge.model.stored.vault_reads import READ, FreshPaths, VaultRead
+from bridge.model.text.times import moment, timestamp
+from bridge.model.versions.documents import KvDocument, Unreadable
+from bridge.model.versions.names import state_config_name
+from bridge.model.versions.source import Source
+from bridge.servers.label_writes import amend_state
+from bridge.servers.swarm import Swarm
+
+TIMEOUT = 15.0
+"""Seconds that a command waits for the leader. An incident must not wait for one that is stuck."""
+
+LONGEST_READ = 5.0
+"""Seconds after which the leader begins no further path, so that renewals are not delayed."""
+
+ABANDONED = 3600.0
+"""Seconds after which the leader removes the label of a command that was killed."""
+
+_POLL = 0.1
+_MAX_ERROR = 500
+
+
+def read_through_leader(
+    swarm: Swarm,
+    instance: str,
+    clock: Callable[[], float],
+    secrets: Sequence[str],
+    *,
+    sleep: Callable[[float], object] = time.sleep,
+) -> FreshPaths:
+    """Have the leader read the paths of some secrets now. Raises ``SwarmError``."""
+    holder = holder_of(swarm, instance)
+    if holder is None or not holder.leads(clock()):
+        return FreshPaths(error="no bridge is running")
+
+    label = f"{READ}{uuid.uuid4().hex}"
+    question = VaultRead(secrets=tuple(secrets), at=timestamp(clock()))
+    deadline = clock() + TIMEOUT
+    try:
+        if not amend_state(swarm, instance, {label: question.write()}, {}):
+            return FreshPaths(error="the state config is gone")
+        while clock() < deadline:
+            sleep(_POLL)
+            if answer := _stored_answer(swarm, instance, label):
+                return answer
+    except StateFull as error:
+        return FreshPaths(error=error.message)
+    finally:
+        with suppress(SwarmError):
+            amend_state(swarm, instance, {}, {label: None})
+    return FreshPaths(error=f"the bridge on {holder.host} did not answer within {TIMEOUT:g} s")
+
+
+def _stored_answer(swarm: Swarm, instance: str, label: str) -> FreshPaths | None:
+    config = swarm.config(state_config_name(instance)) or {}
+    labels = config.get("Spec", {}).get("Labels") or {}
+    stored = VaultRead.read(labels.get(label, ""))
+    return stored.answer if stored else None
+
+
+def answer_commands(
+    swarm: Swarm,
+    desired: Desired,
+    world: World,
+    read: Callable[[Source], KvDocument],
+    clock: Callable[[], float],
+) -> None:
+    """Make the reads that commands wait for. If a write fails, the next cycle tries again."""
+
+    def read_unless_hung(path: Source) -> KvDocument:
+        latest = world.vault.at(path)
+        if isinstance(latest, Unreadable) and (latest.hung or latest.retry_after):
+            raise VaultUnreachable(latest.message, everywhere=latest.everywhere)
+        return read(path)
+
+    for key, question in world.swarm.reads.items():
+        label = f"{READ}{key}"
+        if question.answer is None:
+            answer = read_paths(desired, question.secrets, read_unless_hung, clock)
+            put = {label: replace(question, answer=answer).write()}
+        elif clock() > moment(question.at) + ABANDONED:
+            put = {}
+        else:
+            continue
+        with suppress(SwarmError):
+            amend_state(swarm, desired.instance, put, {label: question.read_from})
+
+
+def read_paths(
+    desired: Desired,
+    secrets: Iterable[str],
+    read: Callable[[Source], KvDocument],
+    clock: Callable[[], float],
+) -> FreshPaths:
+    """Read the paths of some secrets, in their order and each once.
+
+    Args:
+        read: Reads one path's metadata. Raises ``VaultError``.
+    """
+    path_by_name = {secret.name: path_of(secret) for secret in desired.secrets}
+    paths = dict.fromkeys(filter(None, map(path_by_name.get, secrets)))
+    deadline = clock() + LONGEST_READ
+    documents: dict[Source, KvDocument] = {}
+    message = None
+    for path in paths:
+        if clock() > deadline:
+            return FreshPaths(documents, message or "there are too many paths; name the secret")
+        try:
+            documents[path] = read(path)
+        except VaultError as error:
+            message = shortened(error.message, _MAX_ERROR)
+            if isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere:
+                break
+    return FreshPaths(documents, message)

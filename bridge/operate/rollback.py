@@ -1,0 +1,135 @@
+"""Gives an operator's `rollback` its target, or refuses it with the way out."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from bridge.decide.versions.commands import (
+    chosen,
+    destroyed_hint,
+    destroyed_message,
+    former_of,
+    instead_of_former,
+    preceding,
+)
+from bridge.decide.versions.rollback_targets import rollback_targets
+from bridge.decide.versions.withheld import Facts, Purpose
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import (
+    OperatorRequest,
+)
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import Deletion
+from bridge.operate.refusal import WishRefused
+
+
+def with_target(
+    request: OperatorRequest,
+    name: str,
+    to: int | str | None,
+    versions: Sequence[SecretVersion],
+    pending: OperatorRequest | None,
+    *,
+    vault_is_ahead: bool,
+) -> tuple[OperatorRequest, SecretVersion]:
+    """Return the request with its target, and that version. Raises ``WishRefused``.
+
+    Args:
+        to: As for ``Operator.rollback``.
+        vault_is_ahead: As for ``former_of``.
+    """
+    if to is None:
+        former = _rollback_target(name, versions, pending, vault_is_ahead=vault_is_ahead)
+        request = replace(request, to=former.identity.version, secret=former.docker_name)
+    elif isinstance(to, str):
+        request = replace(request, to=_version_number(to, name, versions), secret=to)
+    else:
+        request = replace(request, to=to)
+
+    target = _available_target(request, name, versions)
+    if target.deletion and to is None:
+        raise WishRefused(_deletion_message(target), hint=_hint_after_deletion(target, versions))
+    if target.deletion:
+        request = replace(request, deletion=target.deletion.value)
+    return request, target
+
+
+def with_target_if_newer(
+    request: OperatorRequest, versions: Sequence[SecretVersion], pending: OperatorRequest | None
+) -> OperatorRequest:
+    """Let the leader correct a target that was chosen without Vault: see ``corrected_rollback``."""
+    target = former_of(versions, pending, vault_is_ahead=True)
+    if target is None or target.docker_name == request.secret:
+        return request
+    newest = versions[0]
+    return replace(request, newest_known=newest.docker_name, target_if_newer=target.docker_name)
+
+
+def _available_target(
+    request: OperatorRequest, name: str, versions: Sequence[SecretVersion]
+) -> SecretVersion:
+    to = request.to
+    copies = [version for version in versions if version.identity.version == to]
+    if not copies:
+        available = ", ".join(f"v{version.identity.version}" for version in versions) or "none"
+        raise WishRefused(f"version {to} of {name} is not mirrored; there are: {available}")
+    if any(copy.leased and copy.leased.over for copy in copies):
+        raise WishRefused(
+            f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is no longer valid",
+            hint=f"`vault-bridge rotate {name}` makes a new credential",
+        )
+    target = chosen(versions, request)
+    if target is None:
+        message = f"version {to} of {name} was removed from the swarm"
+        raise WishRefused(message, hint=instead_of_former(name, versions[:1]))
+    return target
+
+
+def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersion]) -> int:
+    """Return the version number of a Docker secret. Raises ``WishRefused`` if it is no version."""
+    named = next((version for version in versions if version.docker_name == docker_name), None)
+    if named is None:
+        available = ", ".join(version.docker_name for version in versions) or "none"
+        raise WishRefused(f"{docker_name} is no version of {name}; there are: {available}")
+    return named.identity.version
+
+
+def _rollback_target(
+    name: str,
+    versions: Sequence[SecretVersion],
+    pending: OperatorRequest | None,
+    *,
+    vault_is_ahead: bool,
+) -> SecretVersion:
+    """Return the default target, or else the withheld version that the refusal is about.
+
+    Raises:
+        WishRefused: There is neither.
+    """
+    target = former_of(versions, pending, vault_is_ahead=vault_is_ahead)
+    target = target or preceding(versions, pending, vault_is_ahead=vault_is_ahead)
+    if target is None:
+        message = f"there is no earlier version of {name} that can be used"
+        raise WishRefused(message, hint=instead_of_former(name, versions))
+    return target
+
+
+def _deletion_message(version: SecretVersion) -> str:
+    if version.deletion == Deletion.DESTROYED:
+        return destroyed_message(version)
+    return f"version {version.identity.version} is deleted in Vault, and no earlier one is usable"
+
+
+def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
+    """Name an earlier version if there is one: the deleted one may have leaked."""
+    facts = Facts(is_former=True)
+    older = rollback_targets(versions, deleted, Purpose.COMMAND, lambda _: facts)
+    earlier = [version for version in older if version.declared_unused and not version.has_failed]
+    if not earlier:
+        return destroyed_hint(deleted)
+    number = earlier[0].identity.version
+    return (
+        f"version {number} was declared unused; if its value has not been revoked since,"
+        f" `vault-bridge rollback {deleted.secret} --to {number}` returns to it"
+    )

@@ -1,0 +1,104 @@
+"""Pages on the README's installation, with the files that `init` writes and no further wait.
+
+A test edits the configuration only where its page says so.
+"""
+
+import re
+
+import pytest
+
+from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps
+from tests.docs.test_leaks import _block as leak_block
+from tests.docs.test_stack_pages import ADD, APPLY, site  # noqa: F401 - a fixture
+from tests.support.processes import eventually
+
+pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
+
+FROM_VAULT = "docs/how-to/rotate-from-vault.md"
+
+
+@pytest.fixture
+def installed(site):  # noqa: F811
+    installed = site(1)
+    installed.run_init()
+    installed.deploy_and_rotate()
+    return installed
+
+
+def close_windows(installed):
+    day = installed.sh("LC_ALL=C date -u -d '3 days' +%a").strip()
+    windows = f"\nrollout:\n  windows: ['{day} 00:00-00:01']\n"
+    installed.manager.edit("bridge.yaml", "\nrollout:\n", windows)
+    installed.sh(APPLY)
+
+
+def task_ids(installed):
+    return {task["ID"] for task in installed.swarm.tasks("shop_api")}
+
+
+def test_the_readme_and_a_leaked_value(installed):
+    installed.sh(leak_block("value: write") + leak_block("value: destroy"))
+    assert installed.file("db_password") != "second"
+    assert installed.vault.get("secret/metadata/shop/db")["versions"]["2"]["destroyed"]
+
+    close_windows(installed)  # the new bridge knows of no recent change, and polls slowly
+    installed.sh("vault kv put secret/shop/db password=urgent")
+    assert "Version 4 " in installed.sh(leak_block("window"))
+    assert installed.file("db_password") == "urgent"
+
+
+@pytest.mark.acceptance
+def test_a_rollback_just_after_a_write(installed):
+    installed.sh("docker service update --force --quiet bridge_bridge")  # it polls slowly again
+    before = task_ids(installed)
+    installed.sh("vault kv put secret/shop/db password=wrong")
+    was_polled = "db_password_v3" in installed.swarm.secret_names()
+    assert "version 2 of db_password" in installed.sh("vault-bridge rollback db_password --wait")
+    installed.sh("vault-bridge wait secret/shop/db --version 3", 3)
+    assert installed.file("db_password") == "second"
+    assert was_polled or task_ids(installed) == before
+
+
+@pytest.mark.acceptance
+def test_rotate_from_vault(installed):
+    installed.manager.edit("bridge.yaml", "# requests:", "requests:")
+    installed.follow(ADD, *steps(ADD))
+    installed.wait_for("api_key")
+    installed.rotate_database_credentials()
+
+    installed.sh("printf k-2 > new-key")
+    titles = "See what you have", "Rotate and retire the old value", "See the result"
+    assert "v1 may be revoked" in installed.follow(FROM_VAULT, *titles)
+    assert installed.file("api_key") == "k-2"
+    installed.sh(instead(script_of(FROM_VAULT, "Go back"), {"-version=2": "-version=1"}))
+    assert installed.file("api_key") == "k-123"
+    former = installed.logs_in()
+    installed.follow(FROM_VAULT, "Pause and resume", "Rotate a database credential now")
+    assert installed.logs_in() != former
+
+    close_windows(installed)
+    installed.sh("printf k-4 > new-key")
+    installed.follow(FROM_VAULT, "Pass a closed window")
+    summary = "vault kv get -field=summary secret/bridge-status/default/requests"
+    eventually(lambda: "approve" in installed.sh(summary))
+    installed.sh("vault-bridge wait secret/shop/api --version 4")
+    assert installed.file("api_key") == "k-4"
+
+    former = installed.logs_in()
+    approve = instead(leak_block("window"), {"db_password": "shop_dsn"})
+    installed.sh(leak_block("dynamic: rotate_on") + approve)
+    assert installed.logs_in() != former
+
+
+@pytest.mark.acceptance
+@pytest.mark.parametrize("settle", [True, False])
+def test_two_paths_cause_one_update(installed, settle):
+    set_up, rotate = blocks(sections("docs/how-to/recipes.md")["One file from several paths"])
+    if not settle:
+        set_up = re.sub(r"^sed .*settle.*\n", "", set_up, flags=re.MULTILINE)
+    offline = {"    stop_signal": "    deploy: {endpoint_mode: dnsrr}\n    stop_signal"}
+    installed.sh(for_a_test(instead(set_up, offline)))
+    installed.sh(rotate)
+    (text,) = installed.swarm.run("web_app", "cat", "/etc/web.ini")
+    assert text == "smtp_password = second\npayments_key = second\n"
+    assert len(installed.sh("docker service ps -q web_app").split()) == 2
