@@ -28,7 +28,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo playground quick quick-tests test main-tests test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests test main-tests test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
 help: ## List the commands
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -56,6 +56,9 @@ demo playground:
 	@sh demo/requirements.sh
 	@$(MAKE) --silent needs-$@
 	@$(BIN)/python -m demo $(if $(filter playground,$@),--shell)
+
+demo-in-docker: ## Watch the demo in one throw-away privileged container; needs only Docker
+	@sh demo/in_docker.sh
 
 quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a minute
 	@$(MAKE) --no-print-directory --jobs=3 types quick-tests lint contracts

@@ -9,12 +9,15 @@ refuse() {
 
 [ "$(uname)" = Linux ] || refuse \
 	"The demo runs the bridge, which needs Linux. In a virtual machine with Debian or Ubuntu, clone this again and run:" \
-	"  sudo make demo"
+	"  sudo make demo" \
+	"Or, with a Docker engine that runs privileged Linux containers:" \
+	"  make demo-in-docker"
 
 if [ -z "${DOCKER_HOST:-}" ]; then
-	[ "$(id -u)" = 0 ] || refuse \
-		"The demo starts a private Docker engine, which needs root. Run one of:" \
-		"  sudo make demo" \
+	obstacle=$(sh tests/support/engine_probe.sh) || refuse \
+		"The demo cannot run here: $obstacle. Nothing was installed. Run one of:" \
+		"  make demo-in-docker                                  # on a machine with Docker" \
+		"  sudo make demo                                       # on Linux, outside a container" \
 		"  DOCKER_HOST=unix:///var/run/docker.sock make demo    # on your own swarm manager"
 	exit 0
 fi

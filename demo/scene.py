@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -33,6 +33,9 @@ MOUNT, PATH = "secret", "shop/db"
 
 _FAILED_STARTS = 3
 """Failed tasks of one service after which a deploy is given up."""
+
+_REPORT_EVERY, _LONGEST_START = 20, 300
+"""Seconds between two lines on tasks that do not run yet, and until the demo gives up."""
 
 _LOGIN = """
 vault:
@@ -217,7 +220,21 @@ class Scene:
         if result.returncode:
             raise CannotRun(f"docker stack deploy failed:\n{result.stderr}")
         for service in self.replicas:
-            eventually(partial(self._runs, service, earlier_tasks))
+            self._await_tasks(service, earlier_tasks)
+
+    def _await_tasks(self, service: str, earlier_tasks: set[str]) -> None:
+        """Wait until all tasks run, and say so if that takes long. Raises ``CannotRun``."""
+        for waited in range(_REPORT_EVERY, _LONGEST_START + 1, _REPORT_EVERY):
+            with suppress(TimeoutError):
+                eventually(partial(self._runs, service, earlier_tasks), _REPORT_EVERY)
+                return
+            running = f"{len(self.engine.tasks(service))} of {self.replicas[service]} run"
+            self._console.print(
+                f"\nwaiting for the tasks of {service}: {running} after {waited} s ...", end=""
+            )
+        columns = "table {{.Name}}\t{{.CurrentState}}\t{{.Error}}"
+        states = self._docker("service", "ps", "--no-trunc", "--format", columns, service).stdout
+        raise CannotRun(f"The tasks of {service} did not start in {_LONGEST_START} s:\n{states}")
 
     def _runs(self, service: str, earlier_tasks: set[str]) -> bool:
         """Return whether all tasks run; raise ``CannotRun`` if Swarm keeps failing to start one."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import tempfile
+from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -90,13 +91,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, Any]:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print the engine crashes after which a test got a new engine."""
+    """Print the engine crashes after which a test got a new engine, and what was skipped."""
     for reports in terminalreporter.stats.values():
         for report in reports:
             crash = dict(getattr(report, "user_properties", ())).get(_ENGINE_CRASH)
             if crash and report.when == "setup":
                 terminalreporter.section(f"dockerd had ended before {report.nodeid}", yellow=True)
                 terminalreporter.line(crash)
+    skipped = terminalreporter.stats.get("skipped", ())
+    for reason, number in Counter(report.longrepr[2] for report in skipped).items():
+        features = sum("main_feature" in r.keywords for r in skipped if r.longrepr[2] == reason)
+        why = reason.removeprefix("Skipped: ")
+        line = f"NOT RUN: {number} of the tests, with {features} of the main features: {why}"
+        terminalreporter.line(line, yellow=True)
 
 
 def _require(

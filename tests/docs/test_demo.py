@@ -1,11 +1,16 @@
 """The demo reports missing requirements before it installs, and leaves a swarm unchanged."""
 
+import io
 import os
 import subprocess
+import sys
 from contextlib import closing
 
 import pytest
+from rich.console import Console
 
+from demo import scene
+from tests.support.images import debian_for_the_demo, docker
 from tests.support.lab import ROOT
 from tests.support.processes import Server
 from tests.support.requirements import missing
@@ -48,6 +53,55 @@ def test_demo_on_macos_suggests_only_a_linux_machine(tmp_path, host):
     assert result.returncode == 2
     assert "virtual machine" in result.stderr
     assert "DOCKER_HOST" not in result.stderr
+
+
+def without(capabilities):
+    return "setpriv", f"--bounding-set={capabilities}", "--inh-caps=-all"
+
+
+@pytest.mark.parametrize("capabilities", ["-sys_admin", "-net_admin"])
+def test_demo_in_an_ordinary_container_names_the_ways_that_work(tmp_path, capabilities):
+    result = run(*without(capabilities), "make", "demo", f"VENV={tmp_path}/venv")
+    assert result.returncode == 2
+    assert "make demo-in-docker" in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("ci", "code"), [("", 0), ("true", 1)])
+def test_an_ordinary_container_skips_the_engines_tests_except_in_ci(ci, code):
+    pytest_ = sys.executable, "-m", "pytest", "-m", "main_feature"
+    result = run(*without("-sys_admin"), *pytest_, "tests/integration/test_rotation.py", CI=ci)
+    assert result.returncode == code
+    assert "CAP_SYS_ADMIN" in result.stdout
+    assert ci or "1 of the main features" in "".join(result.stdout.splitlines()[-5:])
+
+
+def test_tasks_that_do_not_start_are_named_with_their_states(tmp_path, swarm, vault, monkeypatch):
+    monkeypatch.setattr(scene, "_REPORT_EVERY", 2)
+    monkeypatch.setattr(scene, "_LONGEST_START", 4)
+    stack, output = tmp_path / "demo.yml", io.StringIO()
+    stack.write_text((ROOT / "compose/demo.yml").read_text().replace("${DEMO_NODE", "x${DEMO_NODE"))
+    with (
+        closing(scene.Scene(Console(file=output), stack=stack, servers=(swarm, vault))) as demo,
+        pytest.raises(scene.CannotRun, match=r"shop_api.1 +Pending"),
+    ):
+        demo.set_up()
+    assert "shop_api: 0 of 2 run" in output.getvalue()
+
+
+@pytest.mark.acceptance
+def test_demo_in_docker_leaves_the_engine_as_it_was(run_directory):
+    with closing(PrivateSwarm(run_directory / "laptop")) as engine:
+        docker(engine, "swarm", "leave", "--force")
+        offline = "ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels"
+        docker(engine, "import", "--change", offline, str(debian_for_the_demo()), "debian:12")
+        result = run("make", "demo-in-docker", DOCKER_HOST=engine.host)
+        print(result.stdout)
+        assert result.returncode == 0, result.stderr
+        assert "PRIVILEGED" in result.stdout
+        assert "0 were refused" in result.stdout
+        assert engine.call("GET", "/info")["Swarm"]["LocalNodeState"] == "inactive"
+        assert not docker(engine, "ps", "-aq") + docker(engine, "volume", "ls", "-q")
 
 
 @pytest.mark.acceptance

@@ -147,6 +147,30 @@ def debian() -> Path:
     return _cached("debian", ".tar", _bootstrap_debian)
 
 
+def debian_for_the_demo() -> Path:
+    """Return ``debian`` with all downloads of the demo, since a private engine has no network.
+
+    None is installed: the packages are in apt's cache, and the wheels in ``/wheels``.
+    """
+    base, locked = debian(), ROOT / "requirements/dev.txt"
+
+    def add_downloads(target: Path) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            tree = Path(folder, "tree")
+            tree.mkdir()
+            _run("tar", "-xf", str(base), "-C", str(tree))
+            (tree / "etc/apt/apt.conf.d/offline").write_text('Acquire::Retries "0";')
+            apt = ("/usr/sbin/chroot", str(tree), "apt-get", "--yes", "--no-install-recommends")
+            packages = ("make", "docker.io", "iproute2", "iptables", "busybox-static", "postgresql")
+            _run(*apt, "update")
+            _run(*apt, "install", "--download-only", "python3-venv", "ca-certificates", *packages)
+            download = ("download", "--no-deps", "-r", str(locked), "--dest", f"{tree}/wheels")
+            _run(sys.executable, "-m", "pip", *download)
+            _pack(tree, target)
+
+    return _cached("demo", ".tar", add_downloads, locked)
+
+
 def _bootstrap_debian(target: Path) -> None:
     """Build the archive with debootstrap, from this machine's package mirror."""
     sites = _run("apt-get", "indextargets", "--format", "$(SITE)", "Created-By: Packages")

@@ -24,10 +24,13 @@ is_static() {
 }
 
 engine() {
-	need dockerd docker.io
 	need docker docker-cli
-	need unshare util-linux
 	need setpriv util-linux
+	if may_install && ! sh "$(dirname "$0")/engine_probe.sh" >/dev/null; then
+		return # it could not run; the tests say why
+	fi
+	need dockerd docker.io
+	need unshare util-linux
 	need nsenter util-linux
 	need ip iproute2
 	need iptables iptables
