@@ -27,7 +27,7 @@ def installed(site):  # noqa: F811
 
 def close_windows(installed):
     day = installed.sh("LC_ALL=C date -u -d '3 days' +%a").strip()
-    windows = f"\nrollout:\n  windows: ['{day} 00:00-00:01']\n"
+    windows = f"\nrollout:\n  windows: [allow: '{day} 00:00-00:01']\n"
     installed.manager.edit("bridge.yaml", "\nrollout:\n", windows)
     installed.sh(APPLY)
 
