@@ -18,7 +18,7 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_values
-from bridge.servers.postgresql_errors import refuses_credential
+from bridge.servers.postgresql_errors import may_mean_unknown_database, refuses_credential
 from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
@@ -125,6 +125,8 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
     except pg8000.native.DatabaseError as error:
         details = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
         text = ": ".join(str(details[key]) for key in "MD" if key in details)
+        if may_mean_unknown_database(details):
+            text += " (PgBouncer: a wrong credential, or a database in `precheck` that it lacks)"
         raise _Refusal(text or "it gives no reason", refuses_credential(details, user)) from None
 
 

@@ -29,6 +29,11 @@ _SERVER_REFUSAL = re.compile(
 _NAMED_USER = re.compile(r'\b(?:user|role) "([^"]+)"')
 
 
+def may_mean_unknown_database(error: Mapping[str, str]) -> bool:
+    """Return whether an error is also PgBouncer's answer for a database that it does not have."""
+    return error.get("C") == _PGBOUNCER and error.get("M") in _PGBOUNCER_REFUSALS
+
+
 def refuses_credential(error: Mapping[str, str], user: str) -> bool:
     """Return whether an error, given by its fields in the protocol, is the credential's fault."""
     code, message = error.get("C", ""), error.get("M", "")

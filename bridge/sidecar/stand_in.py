@@ -108,5 +108,6 @@ def _wait_until_running(engine: Engine, service: Json) -> None:
         time.sleep(0.1)
     raise SwarmRefused(
         f"no task with the bridge's networks starts on this node ({error or 'timed out'})",
-        hint="use a manager whose availability is `active`",
+        hint="use a manager whose availability is `active`. If all managers are drained, run the"
+        " bridge with systemd: see docs/how-to/run-with-systemd.md",
     )

@@ -80,6 +80,11 @@ def test_a_dead_credential_is_refused(pgbouncer, postgres, loss):
         assert "refuses it" in log_in(precheck, LOGIN, worked_before=True)
 
 
+def test_a_mistyped_database_is_named_as_a_cause(pgbouncer):
+    refusal = log_in(replace(pgbouncer(), database="unknown"), LOGIN)
+    assert "a wrong credential, or a database" in refusal
+
+
 def test_a_user_that_only_the_poolers_file_has_is_not_accepted(pgbouncer, postgres):
     precheck = pgbouncer('"pooled" "c4n4ry"')
     assert log_in(precheck, LOGIN) == ""

@@ -104,16 +104,13 @@ class Site:
     def run_init(self, options="", *, haproxy=False):
         example, deploy, _, _ = blocks(sections("README.md")["Deploy"])
         self.sh(instead(example, {"make image\n": ""}))
-        self.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
         init = deploy.strip().rpartition("\n")[0]
         if haproxy:
             init = instead(init, {"--guard": "--write-stack"})
             self.add_haproxy()
         elif "--publish" in options:
             self.add_haproxy()
-        output = self.sh(
-            instead(init, {" init ": f" init --ca /etc/vault-bridge/ca.pem {options} "})
-        )
+        output = self.sh(instead(init, {" init ": f" init {options} "}))
         assert "does not expire" in output
         assert output.endswith("vault-bridge deploy\n")
         assert "vault write" not in output
@@ -303,6 +300,7 @@ class Site:
         authority = Authority(self.folder / "new-ca")
         for new in authority.issue("vault", PrivateSwarm.ADDRESS):
             shutil.copyfile(new, self.folder / "ca" / new.name)
+        shutil.copyfile(self.authority.file, self.manager.home / "former-ca.pem")
         shutil.copyfile(authority.file, self.manager.home / "new-ca.pem")
         self.manager.environ["VAULT_CACERT"] = str(authority.file)
         self.vault._server.process.send_signal(signal.SIGHUP)  # noqa: SLF001
@@ -469,6 +467,15 @@ def test_set_up_with_vault_below_a_path_prefix(site):
         site.set_up()
         assert "db_password" in site.sh("vault-bridge list")
         assert "No errors and no warnings" in site.sh("vault-bridge check")
+
+
+@pytest.mark.acceptance
+def test_deploy_advises_systemd_if_all_managers_are_drained(site):
+    site = site(1)
+    site.run_init()
+    site.sh("docker node update --availability drain m1")
+    assert "run-with-systemd.md" in site.sh("! vault-bridge deploy --yes")
+    assert not site.sh("docker service ls -q")
 
 
 @pytest.mark.acceptance

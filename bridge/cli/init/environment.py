@@ -56,7 +56,8 @@ def _missing_files(variables: VaultVariables, answered: set[str]) -> Iterator[st
         file = variables.settings.get(key)
         if file and key not in answered and not os.path.lexists(file):
             variable = variables.variable_for(key)
-            yield f"${variable} names {file}, which is not here: in a container, mount it with -v"
+            advice = "in a container, mount it with -v, as the README does for $VAULT_CACERT"
+            yield f"${variable} names {file}, which is not here: {advice}"
 
 
 def connection_keys() -> dict[str, str]:

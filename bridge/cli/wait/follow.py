@@ -35,6 +35,7 @@ def follow(
     deadline = clock() + timeout
     previous: Verdicts = {}
     since: dict[tuple[tuple[str, str], Result], float] = {}
+    shown: dict[tuple[str, str], str] = {}
     hurry_until = -inf
     while True:
         try:
@@ -43,10 +44,9 @@ def follow(
             verdicts = {("", ""): Verdict(Result.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
         for key, verdict in verdicts.items():
-            if key not in previous or previous[key].message != verdict.message:
-                show(_line(key, verdict))
-                if verdict.is_imminent:
-                    hurry_until = clock() + SHORT_FOR
+            is_new = key not in previous or previous[key].message != verdict.message
+            if is_new and verdict.is_imminent:
+                hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
         pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
@@ -57,12 +57,27 @@ def follow(
             key: _is_final(verdict, now - since[key, verdict.result], deadline - now)
             for key, verdict in verdicts.items()
         }
-        if _is_decided(verdicts, final):
+        is_decided = _is_decided(verdicts, final)
+        for key, verdict in verdicts.items():
+            lasted = now - since[key, verdict.result]
+            if shown.get(key) != verdict.message and _is_progress(
+                verdict, lasted, is_last=is_decided
+            ):
+                shown[key] = verdict.message
+                show(_line(key, verdict))
+        if is_decided:
             return verdicts
         if now >= deadline:
             show(f"Timed out after {duration_text(timeout)}")
             return verdicts
         sleep(min(pause, deadline - now))
+
+
+def _is_progress(verdict: Verdict, lasted: float, *, is_last: bool) -> bool:
+    """Return whether to show a verdict now, which ``conclusion`` will not repeat at once."""
+    if is_last:
+        return not EXIT_CODES[verdict.result]
+    return verdict.result != Result.HELD or lasted >= _FINAL_AFTER[Result.HELD]
 
 
 def _line(key: tuple[str, str], verdict: Verdict) -> str:

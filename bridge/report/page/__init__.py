@@ -12,7 +12,7 @@ from urllib.parse import parse_qs
 
 from bridge import __version__
 from bridge.report.http.answers import Known
-from bridge.report.page.rows import Scene, details_of, row_of
+from bridge.report.page.rows import Scene, details_of, rows_of
 from bridge.report.page.summary import banners, causes, facts, headline
 from bridge.report.page.view import Cause, PageView, Query, Row, Section, Standing, Tone
 
@@ -36,7 +36,7 @@ def page_of(bridge_state: Known, query: Query) -> PageView:
     conditions = (
         {c.name: c for c in report.plan.conditions} if scene and report and report.plan else {}
     )
-    rows = [row_of(condition, scene) for condition in conditions.values()] if scene else []
+    rows = rows_of(conditions.values(), scene) if scene else []
     rows.sort(key=lambda row: row.look.rank)
     shown = [row for row in matching(rows, query) if query.standing in (None, row.standing)]
     all_details = len(shown) <= ALL_DETAILS

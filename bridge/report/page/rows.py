@@ -74,6 +74,16 @@ class Scene:
         return self.world.swarm.mirrors_of(self.desired.instance, name)
 
 
+def rows_of(conditions: Iterable[Condition], scene: Scene) -> list[Row]:
+    """Return a row for each secret, and for each tree with a problem that no banner shows."""
+    trees = {tree.name for tree in scene.desired.trees}
+    return [
+        row_of(condition, scene)
+        for condition in conditions
+        if not (condition.name in trees and _is_shown_in_banner(condition, scene))
+    ]
+
+
 def row_of(condition: Condition, scene: Scene) -> Row:
     """Return the row of one secret, without its details."""
     standing = _standing(condition, scene)

@@ -45,6 +45,9 @@ def headline(bridge_state: Known, rows: Sequence[Row]) -> Headline:
         return Headline(Tone.BAD, "The swarm cannot be seen yet.", "Services keep what they have.")
     if bridge_state.seen is None:
         return Headline(Tone.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
+    world = bridge_state.seen.world
+    if not rows and world is not None and words_of_vault(world.vault):
+        return _vault_headline(world, "")
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Tone.WAITS, "No secret is configured.", text)

@@ -43,7 +43,7 @@ class _Message:
     @property
     def needs_somebody(self) -> bool:
         """Whether a next step belongs to the message."""
-        if self.secret.reason == Reason.WISHED:
+        if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
         if self.state == State.ROLLING:
             return self.secret.cause == Reason.STALE_DEPLOY

@@ -81,5 +81,8 @@ def _with_request(
     if condition.reason in (Reason.LEASE_ENDING, Reason.REVOCATION_FAILED):  # they matter more
         reason, message = condition.reason, f"{condition.message}. {message}"
         cause = condition.cause
+    elif state == State.DEGRADED:  # the request is not what is wrong, but it replaces the steps
+        reason, message = condition.reason, f"{condition.message}. {message}"
+        cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
     return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)

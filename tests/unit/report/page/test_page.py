@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
@@ -31,7 +32,7 @@ from bridge.report.page.times import ago, span, until
 from bridge.report.page.view import Fact, PageView, Query, Rotation, Row, Span, Standing, Tone
 from bridge.report.remedies import read_page, remedy
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.kv.source import KvPath
+from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support import page_scenes
 from tests.support.page_scenes import ACCESSOR_ID, DAY, LEASE_ID, NOW, UI, WRITER, Scene
@@ -525,3 +526,21 @@ def test_a_remedy_names_the_secret_and_the_service() -> None:
         "B": {"": "see it (docs/how-to/b.md) or d (docs/d.md)"},
         "C": {"": "write one", "database": "wait", "kv.lease": "wait", "static": ""},
     }
+
+
+def test_a_current_secret_without_a_service_shows_no_rollout():
+    scene = Scene()
+    scene.kv("spare", current=1)
+    summary = summary_of("spare", view_of(scene))
+    assert "v1" in summary
+    assert "→" not in summary
+
+
+def test_a_tree_is_not_counted_as_a_secret_during_a_seal():
+    state = page_scenes.sealed().known()
+    content, secret = state.desired.secrets[0].content, state.seen.plan.conditions[0]
+    tree = Tree(place=KvPrefix("", "kv", "apps"), name="app_{path}", content=content)
+    state = replace(state, desired=replace(state.desired, trees=(tree,)))
+    of_tree = replace(secret, name=tree.name)
+    assert view_of(conditions(state, secret, of_tree)).total == 1
+    assert view_of(conditions(state, of_tree)).tone == Tone.BAD

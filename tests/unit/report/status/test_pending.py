@@ -123,3 +123,14 @@ def test_expired_credential_is_named_along_with_the_request() -> None:
     (condition,) = with_who_begins(replace(plan, conditions=(expired,)), requests, "vm1").conditions
     assert condition.reason == Reason.LEASE_ENDING
     assert condition.message.startswith(f"{message}. rotate is asked for; ")
+
+
+def test_a_failure_keeps_its_reason_while_a_request_is_pending():
+    failed = secret_of(2, labels={aside_label("id-api"): Quarantine(By.FAILURE, BORN, "x").write()})
+    plan = plan_of(desired_of("api"), world_of(document(2), [OLD, failed], SERVICES[:1]))
+    retry = {"db": OperatorRequest(do=Do.RETRY, at=BORN)}
+    (condition,) = with_who_begins(plan, retry, "vm1").conditions
+    assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
+    text = " ".join(words_of(condition))
+    assert "retry is asked for" in text
+    assert "To do" not in text
