@@ -12,6 +12,7 @@ from bridge.check.outputs import check_audit, check_http, check_receivers, check
 from bridge.check.requests import check_requests
 from bridge.check.swarm import check_swarm
 from bridge.check.vault import check_vault
+from bridge.check.windows import check_windows
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.findings import Finding, Level
@@ -44,6 +45,7 @@ def check(
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:
             yield from check_outage(vault, vault_view, desired, now)
+            yield from check_windows(vault, vault_view, desired, now)
             yield from check_kept_rights(vault, swarm, desired, settings.vault, now)
         yield from check_status(vault, desired, settings.vault)
         yield from check_requests(vault, desired.instance, settings.vault)

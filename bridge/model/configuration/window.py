@@ -12,6 +12,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _SHORT_DAYS = tuple(day[:3] for day in _DAYS)
 _MIDNIGHT = 24 * 60
+_WEEK = 7 * 24 * 3600
+_YEAR = 54 * _WEEK
 _ALLOW = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
 _DAY_RANGE = re.compile(r"([A-Za-z]+)(?:-([A-Za-z]+))?")
 _SEPARATOR = re.compile(r"\s*([-\u2013,])\s*")
@@ -78,6 +80,12 @@ class Window:
                     return opening
         raise AssertionError("a window needs at least one day of the week")
 
+    def times_open(self, now: float, seconds: int) -> Iterator[tuple[float, float]]:
+        """Yield when it opens and closes in the coming days, in seconds since the epoch."""
+        zone = ZoneInfo(self.zone)
+        for start, end in self._spans(_local_time(now, zone), timedelta(seconds=seconds).days):
+            yield start.replace(tzinfo=zone).timestamp(), end.replace(tzinfo=zone).timestamp()
+
     def _spans(self, local: datetime, days_ahead: int) -> Iterator[tuple[datetime, datetime]]:
         """Yield the local times at which it opens and closes, from the day before ``local``."""
         midnight = local.replace(hour=0, minute=0, second=0, microsecond=0)
@@ -127,6 +135,22 @@ def opening_of(windows: Iterable[Window], now: float) -> float | None:
     if not windows or any(window.is_open(now) for window in windows):
         return None
     return min(window.next_opening(now) for window in windows)
+
+
+def longest_closure(windows: Iterable[Window], now: float) -> float:
+    """Return the most seconds for which all windows stay closed; 0 if they never are.
+
+    It looks a year ahead, since the end of summer time lengthens one closure.
+    """
+    spans = sorted(span for window in windows for span in window.times_open(now, _YEAR))
+    longest = 0.0
+    closed_at = now
+    for opens, closes in spans:
+        longest = max(longest, opens - closed_at)
+        closed_at = max(closed_at, closes)
+        if closed_at > now + _YEAR - _WEEK:
+            break  # the spans of a window in another time zone may have run out
+    return longest
 
 
 def _plain_separator(match: re.Match[str]) -> str:

@@ -1,0 +1,64 @@
+"""Warns of credentials that may have to be replaced while all of ``rollout.windows`` are closed.
+
+A rotation waits for a window from when it is due, until the expiry forces it and raises an alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from math import ceil, inf
+
+from bridge.check.outage import ReserveReader
+from bridge.errors import VaultError
+from bridge.model.configuration.desired import Desired, DesiredSecret, LeaseRules
+from bridge.model.configuration.window import longest_closure
+from bridge.model.reasons import Reason
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.text.times import UNITS, duration_text
+from bridge.model.vault.view import VaultView
+from bridge.servers.vault import Vault
+from bridge.sources.lease_limits import Limit
+
+
+def check_windows(vault: Vault, view: VaultView, desired: Desired, now: float) -> Iterator[Finding]:
+    """Warn of each secret whose rotation cannot always wait for the next window."""
+    closed = longest_closure(desired.rollout.windows, now)
+    if not closed:
+        return
+    reader = ReserveReader(vault, view, now)
+    for secret in desired.secrets:
+        if secret.source.is_renewed_by_vault:
+            continue  # Vault rotates a single static role by itself, whatever its period
+        with suppress(VaultError):  # the other checks report the cause
+            yield from _warning(
+                secret, reader.lifetimes_of(secret), closed, desired.rollout.timeout
+            )
+
+
+def _warning(
+    secret: DesiredSecret, lifetimes: Iterable[Limit], closed: float, timeout: float
+) -> Iterator[Finding]:
+    # The expiry forces a rotation while there is time left for two rollouts.
+    needed = _lifetime_for(closed + 2 * timeout, secret.lease)
+    too_short = sorted(limit for limit in lifetimes if limit.seconds < needed)
+    if not too_short:
+        return
+    settings = " and ".join(limit.setting for limit in too_short)
+    remedy = "Raise `lease.rotate_before`"
+    if needed < inf:
+        remedy = f"Add windows, or raise {settings} to {ceil(needed / UNITS['h'])}h"
+    message = (
+        f"rollout.windows stays closed for up to {duration_text(closed)}, and a credential that"
+        f" lasts {duration_text(too_short[0].seconds)} cannot wait that long once it is due. It may"
+        f" be replaced outside the windows, with an alarm ({Reason.FORCED_BY_EXPIRY}). {remedy}"
+    )
+    yield Finding(Level.WARNING, f"secrets.{secret.name}", message)
+
+
+def _lifetime_for(reserve: float, rules: LeaseRules) -> float:
+    """Return the shortest lifetime, in seconds, of which a reserve is left when rotation is due."""
+    lifetime = reserve / rules.rotate_before if rules.rotate_before else inf
+    if rules.rotate_every is not None:
+        lifetime = min(lifetime, reserve + rules.rotate_every)
+    return round(lifetime, 0)  # thirds are not exact
