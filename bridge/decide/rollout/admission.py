@@ -31,6 +31,7 @@ from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, UpdateState
+from bridge.model.swarm.task_history import CRASHES, RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
@@ -475,12 +476,31 @@ def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
             yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
 
 
+def _has_recovered(rollout: ServiceRollout) -> bool:
+    """Return whether a service stays up after its rollback, although Swarm has paused that.
+
+    A database that starts late makes the first task of the rollback fail too.
+    """
+    if rollout.status.lacks_tasks or not all(c.record.back for c in rollout.status.changes):
+        return False
+    since = rollout.context.now - RECOVERED
+    if rollout.service.update_started > since:
+        return False  # Swarm may have forgotten the crash for which it has just paused
+    return not any(rollout.history.ended(CRASHES, after=since))
+
+
+def _is_unchanged_value(binding: Binding) -> bool:
+    return binding.wanted is not None and bool(binding.wanted.same)
+
+
 def _suspects_alone(case: _Case) -> Iterator[Hold]:
     """Try other suspects last, one by one, and on a healthy service: else a try proves nothing."""
     rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not passes(Gate.HEALTH, b)]
+    # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
+    suspects.sort(key=_is_unchanged_value)
     moving = rollout.moving or rollout.service.update in MOVING
-    stopped = bool(rollout.status.changes) and not moving
+    stopped = bool(rollout.status.changes) and not moving and not _has_recovered(rollout)
     if rollout.unhealthy or stopped:
         if not moving and _cure_only_together(rollout, suspects):
             return
