@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
+from bridge.check.credentials import check_credentials
 from bridge.check.kept_rights import check_kept_rights
 from bridge.check.logins_and_probes import check_databases, check_drivers
-from bridge.check.outage import check_outage
 from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
 from bridge.check.requests import check_requests
 from bridge.check.swarm import check_swarm
@@ -44,7 +44,7 @@ def check(
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:
-            yield from check_outage(vault, vault_view, desired, now)
+            yield from check_credentials(vault, vault_view, swarm, desired, now)
             yield from check_windows(vault, vault_view, desired, now)
             yield from check_kept_rights(vault, swarm, desired, settings.vault, now)
         yield from check_status(vault, desired, settings.vault)
