@@ -35,9 +35,8 @@ def _shows_rollback(version: SecretVersion, service: Service, target: Target) ->
         return False  # only an operator's rollback leaves a previous spec
     for left in target.own:
         if left.id in service.previous and left.id != version.id:
-            record = left.records.get(service.id)
             # Whoever undoes a repair gets what a stale deploy has named, and has not chosen that.
-            return not (record and record.repairs)
+            return not left.came_as_repair(service.id)
     return False
 
 

@@ -7,7 +7,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.placement import skipped_tasks
+from bridge.model.swarm.placement import skipped_nodes
 from bridge.model.swarm.service import Kind
 
 
@@ -84,7 +84,7 @@ def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
         version = binding.current
         if version is None:
             continue
-        if not skipped_tasks(service, rollout.observed.tasks, frozenset({version.id})):
+        if not skipped_nodes(service, rollout.observed.tasks, frozenset({version.id})):
             continue
         if no_node := rollout.context.swarm.no_node_for(service):
             message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"

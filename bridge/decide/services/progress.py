@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.services.workers import NO_RUNS, Runs
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
-from bridge.model.swarm.placement import skipped_tasks
+from bridge.model.swarm.placement import skipped_nodes
 from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, Task, UpdateState
 from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
 from bridge.model.swarm.view import SwarmView
@@ -148,11 +148,11 @@ def progress_of(
     # A task that is shutting down on a dead node does not count: nothing will report its exit.
     lingering = [task for task in outdated if task.live and not task.ghost]
     desired = service.desired_tasks
-    skipped_nodes = {task.node for task in skipped_tasks(service, tasks, wanted)}
-    if 0 < len(skipped_nodes) < desired:
+    skipped = skipped_nodes(service, tasks, wanted)
+    if 0 < len(skipped) < desired:
         # A paused node gets no task with any value, so the other nodes give the verdict.
-        lingering = [task for task in lingering if task.node not in skipped_nodes]
-        desired -= len(skipped_nodes)
+        lingering = _not_on(skipped, lingering)
+        desired -= len(skipped)
     good = _up(current, runs)
     return Progress(
         wanted=wanted,
@@ -162,24 +162,29 @@ def progress_of(
         others=len(lingering),
         stale=sum(not task.ending for task in lingering),
         desired=desired,
-        converged=_is_steady(service, wanted) and not lingering and len(good) >= desired,
+        converged=_has_converged(service, wanted, desired - len(good), len(lingering)),
         error=last_error(runs.without_regular(current), wanted),
         starts=Starts([task for task in current if not task.lost]),
         runs=runs,
-        reaches_no_node=0 < service.desired_tasks <= len(skipped_nodes),
+        reaches_no_node=0 < service.desired_tasks <= len(skipped),
     )
+
+
+def _not_on(node_ids: set[str], tasks: Iterable[Task]) -> list[Task]:
+    return [task for task in tasks if task.node not in node_ids]
 
 
 def _up(tasks: Iterable[Task], runs: Runs) -> frozenset[str]:
     return frozenset(task.id for task in tasks if task.running or task.id in runs.resting)
 
 
-def _is_steady(service: Service, wanted: frozenset[str]) -> bool:
-    """Return whether the spec has the wanted secrets, and no update is unfinished.
+def _has_converged(service: Service, wanted: frozenset[str], missing: int, others: int) -> bool:
+    """Return whether exactly the wanted tasks run, and no update is unfinished.
 
     The state ``completed`` is not required: a write that restarts no task leaves no state at all.
     """
-    return not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
+    steady = not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
+    return steady and not others and missing <= 0
 
 
 def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

@@ -340,6 +340,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return moment(record.done) if record and record.done else None
 
+    def came_as_repair(self, service_id: str) -> bool:
+        """Return whether a service's latest rollout to this version only undid a drift."""
+        record = self.records.get(service_id)
+        return record is not None and record.repairs
+
     def sent_at(self, service_id: str) -> float | None:
         """Return when the bridge last updated a service to this version; None if it never did."""
         record = self.records.get(service_id)

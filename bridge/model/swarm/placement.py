@@ -106,17 +106,17 @@ def _is_abandoned(task: Task, service: Service) -> bool:
     return 0 < task.created < spec_written
 
 
-def skipped_tasks(service: Service, tasks: Sequence[Task], wanted: frozenset[str]) -> list[Task]:
-    """Return the tasks without the wanted secrets that no update replaces.
+def skipped_nodes(service: Service, tasks: Sequence[Task], wanted: frozenset[str]) -> set[str]:
+    """Return the ids of the paused nodes on which a global service's task lacks a wanted secret.
 
-    Those are a global service's tasks on paused nodes. Swarm replaces each once its node is active.
+    No update replaces such a task. Swarm does so once its node is active again.
     """
     if service.kind != Kind.GLOBAL:
-        return []
+        return set()
     staying = [task for task in tasks if task.on_paused_node and task.live and not task.ending]
     # With start-first, a node may be paused just after it got the successor.
     reached = {task.node for task in staying if wanted <= task.secret_ids}
-    return [task for task in staying if task.node not in reached]
+    return {task.node for task in staying} - reached
 
 
 def _unavailable_message(nodes: Sequence[Node]) -> str:
