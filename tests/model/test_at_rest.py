@@ -19,6 +19,7 @@ class AtRest(Model):
     @step(**Model.begin.choices, period=[5, 30])
     def begin(self, period, **choices):
         self.period = period
+        self.approved = set()
         self.settings = at_rest(self.settings, period)
         super().begin(**choices)
 
@@ -36,6 +37,11 @@ class AtRest(Model):
     def cycles_come_to_rest(self):
         self.seconds_pass(self.period + 5)
         super().cycles_come_to_rest()
+
+    def earlier_waves_have_the_version(self, service_id, before, after):
+        """Only the value that preceded `approve --all-waves` may pass them."""
+        passing = {i for i in after if any(value in self.swarm.value(i) for value in self.approved)}
+        super().earlier_waves_have_the_version(service_id, before, after - passing)
 
     def _write_in_the_gap(self, path, times):
         self.restart()  # a path that has just changed is polled quickly
@@ -66,7 +72,7 @@ class AtRest(Model):
 
     @step(path=["db", "key"], times=[1, 2])
     def a_write_is_approved(self, path, times):
-        self._write_in_the_gap(path, times)
+        self.approved.add(self._write_in_the_gap(path, times))
         self.tick()
         self.operator.approve(path, "", all_waves=True)
         assert self.look().approvals[path].version == self.vault.current(path)
