@@ -103,7 +103,5 @@ def _report_without_task(rollout: ServiceRollout) -> None:
         return
     message = f"it has no task, since Swarm cannot place one ({no_node.why})"
     for name, findings in rollout.findings.items():
-        failure = rollout.failure_on(name)
-        is_blamed = failure is not None and failure.reason == Reason.SERVICE_UNHEALTHY
-        if is_blamed or not findings:
+        if rollout.failure_on(name) or not findings:
             rollout.report(name, State.DEGRADED, Reason.CANNOT_BE_SCHEDULED, message)

@@ -1,0 +1,293 @@
+"""What counts as a damaged spec, and what may repair it: each condition, met and not met."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.cycle import decide_in_steps
+from bridge.decide.rollout.damage import Damage, forgotten_version_ids, repair_versions
+from bridge.model.configuration.desired import FileFields, Mapping, Rollout
+from bridge.model.configuration.window import Window
+from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.memory import Memory
+from bridge.model.reasons import Reason
+from bridge.model.stored.copies import Copy
+from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
+from bridge.model.swarm.service import UpdateState
+from bridge.model.swarm.view import Unread
+from bridge.model.versions import labels
+from tests.support.builders import (
+    NOW,
+    PATH,
+    actions_of,
+    desired_of,
+    document,
+    foreign,
+    generation_secret,
+    leased,
+    leased_world,
+    plan_of,
+    reference,
+    secret_of,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+from tests.unit.decide.rollout.test_placement import BAKED, GOOD, THEN, marks, record
+from tests.unit.decide.rollout.test_unplaced_tasks import EXPIRING
+
+RETIRED = GOOD | {labels.RETIRED: THEN}
+ENDED = {labels.ENDED: THEN}
+FAILED_ON_WEB = {aside_label("id-web"): Quarantine(By.FAILURE, THEN, "exit (3)").write()}
+BLOCK = Blocked(
+    reason=Reason.CANNOT_BE_SCHEDULED, why="full", at=THEN, tries=1, seen="", back=False
+)
+BLOCKED = {labels.BLOCKED + "id-api": BLOCK.write()}
+REJECTED = {aside_label(): Quarantine(By.OPERATOR, THEN, "wrong").write()}
+UNTRIED = record("api", done=THEN, untried=True)
+UNREAD = (Unread("secret", "id-db_v9", "", "", "TypeError"),)
+CHOSEN = labels.CHOSEN + "id-api"
+WEB = service_of("web")
+LISTED = desired_of("api")
+_LATER = int(NOW // 60 + 360) % 1440
+OUTSIDE_WINDOW = Rollout(windows=(Window(frozenset(range(7)), _LATER, (_LATER + 1) % 1440),))
+
+
+def kv_world(api, *labels_of_versions, more=(), **swarm):
+    secrets = [secret_of(n, labels=each) for n, each in enumerate(labels_of_versions, 1)]
+    return world_of(document(len(secrets)), [*secrets, *more], [api, WEB], **swarm)
+
+
+def removed(secret):
+    return Copy(secret.id, secret.name, secret.created, secret.labels)
+
+
+def rollout_in(world, desired=LISTED):
+    (rollout,) = decide_in_steps(desired, world, Memory(), NOW).services.users["db"]
+    return rollout
+
+
+def damage_in(world, desired=LISTED):
+    return rollout_in(world, desired).bindings["db"].damage
+
+
+def sent(desired, world):
+    rolls = actions_of(plan_of(desired, world), RollService)
+    return [swap.to_name for roll in rolls for swap in roll.swaps]
+
+
+@pytest.mark.parametrize(
+    ("version", "damage"),
+    [
+        (GOOD | BAKED, Damage.RETIRED_VERSION),
+        (GOOD | BAKED | FAILED_ON_WEB, None),
+        (BAKED, None),
+        (GOOD | UNTRIED, None),
+    ],
+)
+def test_a_hand_made_secret_is_retired_only_once_it_is_no_rollback_target(version, damage):
+    assert damage_in(kv_world(service_of("api", "db"), version, more=[foreign("db")])) == damage
+
+
+@pytest.mark.parametrize(
+    ("version", "previous", "damage"),
+    [
+        (UNTRIED, None, Damage.MISSING_FILE),
+        (record("api", baked=True), None, Damage.MISSING_FILE),
+        (GOOD, frozenset({"id-db_v1"}), Damage.MISSING_FILE),
+        (GOOD, None, None),
+        ({}, frozenset({"id-db_v1"}), None),
+        (GOOD | BLOCKED, frozenset({"id-db_v1"}), None),
+    ],
+)
+def test_a_file_is_missing_only_if_the_service_had_it(version, previous, damage):
+    assert damage_in(kv_world(service_of("api", previous=previous), version)) == damage
+
+
+@pytest.mark.parametrize(("unread", "damage"), [((), Damage.REMOVED_SECRET), (UNREAD, None)])
+def test_a_secret_that_is_not_understood_was_not_removed(unread, damage):
+    assert damage_in(kv_world(service_of("api", "db_v9"), GOOD, unread=unread)) == damage
+
+
+@pytest.mark.parametrize(
+    ("name", "listed", "swarm", "ids"),
+    [
+        ("db_v9", (), {}, ["id-db_v9"]),
+        ("db_v9", ("api",), {}, []),
+        ("db_v9", (), {"unread": UNREAD}, []),
+        ("db_v9", (), {"more": [foreign("db_v9")]}, []),
+        ("db", (), {}, []),
+    ],
+)
+def test_only_a_removed_version_ties_an_unlisted_service_to_the_secret(name, listed, swarm, ids):
+    world = kv_world(service_of("api", name), GOOD | BAKED, **swarm)
+    (target,) = decide_in_steps(desired_of(*listed), world, Memory(), NOW).versions.targets
+    assert list(forgotten_version_ids(target, world.swarm)) == ids
+
+
+@pytest.mark.parametrize(
+    ("spec", "second", "best"),
+    [
+        ((), {}, "db_v1"),
+        ((), BAKED, "db_v2"),
+        ((), BAKED | FAILED_ON_WEB, "db_v1"),
+        (("db_v2",), {}, "db_v2"),
+        (("db_v2",), FAILED_ON_WEB, "db_v1"),
+    ],
+)
+def test_a_repair_brings_nothing_new_or_doubtful(spec, second, best):
+    binding = rollout_in(kv_world(service_of("api", *spec), GOOD, second)).bindings["db"]
+    versions = repair_versions(binding.service, binding.target, binding.current)
+    assert next(versions).docker_name == best
+
+
+@pytest.mark.parametrize(
+    ("spec", "versions", "names"),
+    [("db_v1", (RETIRED, GOOD), ["db_v2"]), ("db_v2", (GOOD, RETIRED), [])],
+)
+def test_a_repair_goes_to_no_older_version(spec, versions, names):
+    world = kv_world(service_of("api", spec), *versions, {})
+    assert damage_in(world) == Damage.RETIRED_VERSION
+    assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == names
+
+
+def test_a_removed_version_is_repaired_even_with_an_older_one():
+    secrets = [secret_of(1, labels=GOOD), removed(secret_of(2)), secret_of(3)]
+    world = world_of(document(3), secrets, [service_of("api", "db_v2")])
+    assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == ["db_v1"]
+
+
+@pytest.mark.parametrize(("age", "names"), [(2e6, ["db_v1"]), (1.0, [])])
+def test_a_repair_replaces_no_hand_made_secret_that_is_newer(age, names):
+    by_hand = replace(foreign("db"), created=NOW - age)
+    world = kv_world(service_of("api", "db"), GOOD | BAKED, {}, more=[by_hand])
+    assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == names
+
+
+def test_a_repair_does_not_stand_in_for_a_rollback():
+    secrets = [secret_of(1, labels=GOOD), secret_of(2)]
+    secrets.append(removed(secret_of(3, labels=REJECTED)))
+    world = world_of(document(3), secrets, [service_of("api", "db_v3")])
+    binding = rollout_in(world).bindings["db"]
+    assert (binding.is_rollback, binding.dangling, binding.repair) == (True, True, None)
+
+
+@pytest.mark.parametrize(
+    ("spec", "views", "name"),
+    [
+        (("db_v1",), {}, "db_v2"),
+        (("db_v1",), {"db_v2": EXPIRING}, "db_v3"),
+        ((), {"db_v2": EXPIRING}, "db_v2"),
+    ],
+)
+def test_a_dead_credential_is_not_repaired_with_an_expiring_one(spec, views, name):
+    secrets = [
+        generation_secret(1, labels=ENDED),
+        generation_secret(2, labels=BAKED),
+        generation_secret(3, good=False),
+    ]
+    world = leased_world(secrets, [service_of("api", *spec)], views)
+    assert sent(desired_of(secrets=[leased("api")], rollout=OUTSIDE_WINDOW), world) == [name]
+
+
+@pytest.mark.parametrize(("first", "is_repair"), [(GOOD, True), ({}, False)])
+def test_only_a_known_version_counts_as_a_repair(first, is_repair):
+    api = service_of("api", "db_v9")
+    binding = rollout_in(kv_world(api, first)).bindings["db"]
+    assert (binding.swap.to_name, binding.is_repair, binding.repair) == ("db_v1", is_repair, None)
+
+
+def test_the_same_value_repairs_its_removed_secret_even_before_it_is_good():
+    secrets = [secret_of(1, docker_name="db_v1_again", age=1.0), removed(secret_of(1))]
+    world = world_of(document(1), secrets, [service_of("api", "db_v1")])
+    binding = rollout_in(world).bindings["db"]
+    assert (binding.swap.to_name, binding.is_repair) == ("db_v1_again", True)
+
+
+def test_a_removed_secret_without_another_value_has_no_repair():
+    world = world_of(document(1), [removed(secret_of(1))], [service_of("api", "db_v1")])
+    binding = rollout_in(world).bindings["db"]
+    assert (binding.dangling, binding.is_repair, binding.repair) == (True, False, None)
+
+
+def test_a_version_that_cannot_be_given_is_no_repair():
+    api = service_of("api", references=(reference("other", "db"),))
+    binding = rollout_in(kv_world(api, GOOD | BAKED, more=[foreign("other")])).bindings["db"]
+    assert (binding.damage, binding.swap, binding.is_repair) == (Damage.MISSING_FILE, None, False)
+
+
+def test_a_version_that_failed_elsewhere_is_no_repair_even_if_the_spec_has_it():
+    api = service_of("api", references=(reference("db_v1"), reference("db_v2", "copy")))
+    secrets = [secret_of(1, labels=FAILED_ON_WEB), secret_of(2, labels=REJECTED)]
+    crashed = task_of(api, "db_v1", "db_v2", state="failed", desired_state="shutdown", seen=NOW)
+    files = tuple(map(FileFields, ("db", "copy", "missing")))
+    desired = desired_of(secrets=[replace(wanted("db"), services=(Mapping("api", files),))])
+    world = world_of(document(2), secrets, [api, WEB], [crashed, crashed])
+    binding = rollout_in(world, desired).bindings["db"]
+    assert (binding.damage, binding.swap.to_name) == (Damage.MISSING_FILE, "db_v1")
+    assert not binding.is_repair
+
+
+def test_no_repair_interrupts_the_one_try_of_a_suspect():
+    tried = {aside_label("id-api"): Quarantine(By.SUSPECT, THEN, "exit (3)", tried=True).write()}
+    world = kv_world(service_of("api", "db_v1"), RETIRED | tried | record("api"), GOOD)
+    assert sent(LISTED, world) == []
+
+
+LOST_IN_RESTORE = {aside_label(): Quarantine(By.RESTORE, THEN, "restored").write()}
+FORMER_PATH = replace(PATH, path="former")
+
+
+@pytest.mark.parametrize(
+    ("former", "names"),
+    [
+        (secret_of(3, path=FORMER_PATH), ["db_v2"]),
+        (secret_of(3, labels=LOST_IN_RESTORE), []),
+        (secret_of(1, labels=LOST_IN_RESTORE), ["db_v2"]),
+    ],
+)
+def test_only_a_restore_keeps_a_service_from_a_value_that_was_written_earlier(former, names):
+    secrets = [former, secret_of(2, labels=GOOD)]
+    world = world_of(document(2), secrets, [service_of("api", former.name)])
+    assert sent(LISTED, world) == names
+
+
+def test_a_service_that_is_not_understood_keeps_its_choice():
+    secrets = [secret_of(1, labels=RETIRED | {CHOSEN: THEN}), secret_of(2, labels=GOOD)]
+    unread = (Unread("service", "id-api", "api", "", "TypeError"),)
+    plan = plan_of(LISTED, world_of(document(2), secrets, unread=unread))
+    assert not any(CHOSEN in note.drop for note in actions_of(plan, Annotate))
+
+
+ROLLED_BACK = service_of(
+    "api", "db_v1", update=UpdateState.ROLLBACK_COMPLETED, previous=frozenset({"id-db_v2"})
+)
+
+
+@pytest.mark.parametrize(
+    ("fields", "first", "damage", "is_marked_now"),
+    [
+        ({}, RETIRED, None, True),
+        ({}, RETIRED | {CHOSEN: THEN}, None, False),
+        ({}, GOOD, None, False),
+        ({"update": UpdateState.COMPLETED}, RETIRED, Damage.RETIRED_VERSION, False),
+        (
+            {"previous": None},
+            RETIRED,
+            Damage.RETIRED_VERSION,
+            False,
+        ),
+    ],
+)
+def test_only_an_operators_rollback_chooses_a_retired_version(fields, first, damage, is_marked_now):
+    world = kv_world(replace(ROLLED_BACK, **fields), first, GOOD)
+    assert damage_in(world) == damage
+    assert (CHOSEN in marks(plan_of(LISTED, world))) == is_marked_now
+
+
+def test_nobody_chooses_a_dead_credential():
+    desired = desired_of(secrets=[leased("api")])
+    world = leased_world([generation_secret(1, labels=ENDED), generation_secret(2)], [ROLLED_BACK])
+    assert damage_in(world, desired) == Damage.RETIRED_VERSION
+    assert CHOSEN not in marks(plan_of(desired, world))
