@@ -54,6 +54,7 @@ def test_a_user_on_the_former_server_is_reported_until_it_is_dropped(lab, databa
             connection_url=f"postgresql://{database.admin}:moved@{second.host}:{second.port}/postgres",
         )
         lab.vault.put(f"{database.mount}/roles/app", db_name="second")
+        assert former in lab.cli("check")
         lab.vault.write(lab.mount, "rotate", why="moved")
         _wait(lab, "--until", "unused", code=3)
         eventually(lambda: lease not in database.leases("app"))
@@ -151,3 +152,21 @@ def test_the_servers_own_ttls_limit_an_outage(tmp_path, running_swarm, postgres)
             vault.put(f"sys/mounts/{database.mount}/tune", max_lease_ttl="720h")
             assert "away for 8h " in _outage(lab)
             assert "auth/token/" in _outage(lab)
+
+            lab.sync()
+            vault.put("sys/auth/token/tune", max_lease_ttl="720h")
+            assert "away for 8h " in _outage(lab)  # the custody token in use keeps its day
+            assert "rotate it" in _outage(lab)
+
+            vault.put("sys/mounts/pki", type="pki", config={"max_lease_ttl": "8760h"})
+            vault.put("pki/root/generate/internal", common_name="ca", key_type="ec", ttl="8760h")
+            vault.put("pki/roles/web", key_type="ec", allow_any_name=True)
+            pki = {"mount": "pki", "role": "web", "common_name": "web"}
+            lab.issued("tls", {}, pki=pki, format="json")
+            grant(lab)
+            assert "away for 2h " in _outage(lab)
+
+            # With the policy of an earlier release, only HashiCorp Vault shows the server's TTLs.
+            name = lab.name("policy")
+            vault.policy(name, lab.json("policy")["policies"][name].replace("/tune", "/other"))
+            assert re.search(f"away for 2h |not known for .*{lab.name('tls')}", _outage(lab))
