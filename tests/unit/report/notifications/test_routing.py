@@ -386,7 +386,8 @@ def test_vanished_lease_notifies() -> None:
     action = minted(Reason.LEASE_VANISHED, "the lease of db_v1 is gone")
     (message,) = watched.after(1, FINE, outcomes=[Outcome(action, Result.DONE)])
     assert titles([message]) == ["Lease in danger: db (LeaseVanished)"]
-    assert watched.after(2, FINE) == []
+    replacing = replace(FINE, conditions=(condition(state=State.ROLLING),))
+    assert watched.after(2, replacing) == []
 
 
 @pytest.mark.parametrize(
