@@ -45,6 +45,8 @@ def next_steps(
     steps = _helpful_steps(condition, cause, service)
     if not steps:
         return ()
+    if cause == Reason.SERVICE_UNHEALTHY:
+        gates = (*condition.held_by, *gates)  # the service first, and its held version second
     if condition.pause is not None:
         gates = (Reason.PAUSED, *gates)
     later = (gate for gate in dict.fromkeys(gates) if gate != cause)

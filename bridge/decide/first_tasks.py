@@ -1,4 +1,4 @@
-"""Judges a candidate that reached a service without a rollout, as through an alias.
+"""Judges a candidate that reached a service through an alias, or while it was scaled to 0.
 
 Such tasks often start together with their database, so their crashes prove little. The version
 therefore becomes a suspect: the service is rolled back at once, and tries the version alone when it
@@ -29,7 +29,7 @@ from bridge.model.text.times import moment, timestamp
 def first_task_marks(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine the candidates on which a service fails that no rollout gave them to."""
+    """Quarantine the candidates on which a service fails that no update has tried them on."""
     has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
     for rollout in rollouts:
         service, version = rollout.service, rollout.bindings[target.secret.name].current
@@ -43,19 +43,32 @@ def first_task_marks(
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
             by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again
-        if failure and target.proven_before(version, service.id):
+        if failure and _has_rollback_target(rollout, version):
             mark = Quarantine(by, timestamp(context.now), failure)
             why = f"set aside for {service.name}: {failure}"
             put = {aside_label(service.id): mark.write()}
             yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)
 
 
+def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service, swarm = rollout.service, rollout.context.swarm
+    if rollout.bindings[version.secret].target.proven_before(version, service.id):
+        return True
+    # A service that was taken over while it was at 0 can return to its hand-made secret.
+    record = version.open_record(service.id)
+    former_ids = record.before_ids if record else ()
+    return any(swarm.exists(each) and each not in swarm.mirror_by_id for each in former_ids)
+
+
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if version.good or version.is_quarantined_for(service.id) or service.torn:
         return False
-    if rollout.status.changes:
-        return False  # an open rollout, also of another secret, gets its verdict first
+    changes = rollout.status.changes
+    if not all(change.record.untried for change in changes):
+        return False  # an update, also of another secret, gets its verdict first
+    if changes and (rollout.verdict_pending or service.exits):
+        return False  # it was scaled up, and the rollout step judges it in this cycle
     # A credential that has ended explains any crash.
     if any(other.target.lapsed & rollout.service.secret_ids for other in rollout.bindings.values()):
         return False
@@ -89,6 +102,8 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
         return VANISHING
     if _keeps_stopping(rollout, version):
         return f"the tasks that were deployed with it do not stay up{observed.progress.words}"
+    if version.is_rolling_to(service.id):
+        return _failure_since_scaling(rollout, version)
     if not keeps_failing(service, version, context.swarm, context.now):
         return None
     # A single crash counts only if Swarm makes no further attempt, or none in time.
@@ -96,6 +111,16 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
     if observed.crashing or not is_retried:
         return f"the tasks that were deployed with it fail{observed.progress.words}"
     return None
+
+
+def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+    """Return how a server fails on the version that it got at 0; None while it may come up."""
+    observed = rollout.observed
+    if not rollout.history.keeps_crashing(version.id, 0.0, rollout.context.now):
+        return None
+    if observed.crashing or rollout.history.has_run_out():
+        return f"its first tasks on it fail{observed.progress.words}"
+    return None  # one crash, and Swarm makes another attempt
 
 
 def _keeps_stopping(rollout: ServiceRollout, version: SecretVersion) -> bool:

@@ -24,12 +24,14 @@ from bridge.decide.services.retired import (
 )
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import (
+    Command,
     Setting,
     Step,
     Steps,
+    Write,
 )
 from bridge.model.advice.table import GIVE_ALIAS
-from bridge.model.configuration.desired import FileFields
+from bridge.model.configuration.desired import AskedBy, FileFields
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason
@@ -151,7 +153,22 @@ def _steps_for_missing(case: _Case) -> Steps:
             then=True,
         ),
         Step("declare it at the top level", Setting("secrets", declared), then=True),
-        Step(f"remove {case.service.name} from the `services` of {secret.name}"),
+        *_steps_to_take_away(case),
+    )
+
+
+def _steps_to_take_away(case: _Case) -> Steps:
+    """Return the steps after which a service neither has a secret, nor knows a valid value."""
+    secret, service = case.target.secret, case.service.name
+    unlist = f"remove {service} from the `services` of {secret.name}, and reload the bridge"
+    if any(m.service == service and m.asked_by == AskedBy.LABEL for m in secret.services):
+        unlist = f"remove the label that asks for {secret.name} from {service} in the stack's file"
+    return (
+        Step(unlist, when="the service is to lose the secret"),
+        # The bridge has put the secret back, and rolls every service whose spec names it.
+        Step("deploy the stack again without the secret", then=True),
+        Step("replace the value that it has had: write a new one", Write(), then=True),
+        Step("replace the credential that it has had", Command("rotate"), then=True),
     )
 
 

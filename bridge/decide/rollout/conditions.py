@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
+from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.rollback import undo_steps
 from bridge.decide.rollout.service import ServiceRollout
@@ -20,8 +21,12 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
+from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
+
+TIME_FOR_VERDICT = 20.0
+"""Seconds from the start of an update in which its crashes are left to Swarm and the verdict."""
 
 
 def report_spec(rollout: ServiceRollout, binding: Binding) -> None:
@@ -61,6 +66,31 @@ def report_health(rollout: ServiceRollout) -> None:
         for version in rollout.versions:
             if not (version.good or version.rolled(rollout.service.id)):
                 rollout.report(version.secret, State.ROLLING, *observed.baking)
+
+
+def report_crash_loop(rollout: ServiceRollout) -> None:
+    """Report crashes that would otherwise pass for progress. This blames no version.
+
+    An update with ``failure_action: continue`` goes on despite them, and a service that was scaled
+    up may have no rollback target. Nor does a command know the deaths that the leader has watched.
+    """
+    service, now = rollout.service, rollout.context.now
+    if not rollout.observed.crashing or service.torn or service.reruns:
+        return
+    loop = rollout.history.failure_loop(now)
+    if loop is None or loop.latest.refused:
+        return  # a task that never started blocks the rollout instead
+    if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
+        return  # a verdict says more, and `wait` ends with the first failure that it sees
+    if not rollout.status.lacks_tasks:
+        recovered_at = loop.latest.seen + RECOVERED
+        if recovered_at <= now:
+            return
+        rollout.wake.append(recovered_at)
+    for name in _changed_last(rollout):
+        if outlook_of(rollout, name) != Outlook.STUCK:
+            reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
+            rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:

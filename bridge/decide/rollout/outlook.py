@@ -25,7 +25,8 @@ class Outlook(Enum):
 
 def outlook_of(rollout: ServiceRollout, secret: str) -> Outlook:
     """Return a service's prospect, by what the steps have found so far."""
-    findings = rollout.findings[secret]
+    # Crashes without a verdict stop no update.
+    findings = [each for each in rollout.findings[secret] if each.rank != Rank.KEEPS_CRASHING]
     kinds = {finding.rank for finding in findings}
     states = {finding.state for finding in findings}
     if Rank.UPDATE_SENT in kinds:

@@ -360,7 +360,9 @@ def _exits_message(rollout: ServiceRollout) -> str:
 def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the death of a good task does not fail the rollout."""
     if any(change.record.untried for change in changes):
-        return True  # the service was just scaled up, and its database may be starting too
+        # It was just scaled up, and its database may be starting too. Repeated crashes make the
+        # version a suspect, as on a new service: see ``first_tasks``.
+        return True
     proven = all(change.version.is_proved_for(rollout.service.id) for change in changes)
     return proven and rollout.baked  # it has recovered since
 

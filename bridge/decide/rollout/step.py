@@ -14,6 +14,7 @@ from bridge.decide.rollout.bindings import (
     hold_conflicts,
     rollback_instead,
 )
+from bridge.decide.rollout.conditions import report_crash_loop
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
 from bridge.decide.rollout.proof import partly_proved_version
@@ -80,6 +81,8 @@ def move_services(
         report_held_failure(rollout)
     aliases = _gather_for_aliases(targets, users, context)
     updates = Decision(chains=schedule(rollouts, context))
+    for rollout in rollouts:
+        report_crash_loop(rollout)
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
         fields, users, context.swarm
     )

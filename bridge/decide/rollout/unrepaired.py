@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.model.advice.step import Command, Shell, Step
+from bridge.model.advice.step import Command, Shell, Step, Steps
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Family, Reason, State
@@ -43,7 +41,7 @@ def hold_beside_removed_secret(rollout: ServiceRollout) -> None:
 
 
 def report_held_failure(rollout: ServiceRollout) -> None:
-    """Let no hold hide that a service fails, and no failure hide the hold of its cure."""
+    """Let no hold hide that a service fails, and no failure hide the hold of its update."""
     if rollout.service.torn or rollout.service.reruns:
         return  # nothing is known of the first, and a job has its own reports
     failure = _failure(rollout)
@@ -85,11 +83,13 @@ def _failure(rollout: ServiceRollout) -> str | None:
 def _report_unrepaired(
     rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold | None
 ) -> None:
-    present = rollout.failure_on(binding.name)
-    if present:
-        if present.reason != Reason.SERVICE_UNHEALTHY:
+    known_failure = rollout.failure_on(binding.name)
+    steps: Steps = ()
+    if known_failure:
+        if known_failure.reason != Reason.SERVICE_UNHEALTHY:
             return  # a verdict on a version says more
-        failure = present.message
+        failure = known_failure.message
+        steps = known_failure.steps
     parts = [failure]
     if binding.damage:
         parts.insert(0, _describe_damage(binding, rollout))
@@ -97,18 +97,17 @@ def _report_unrepaired(
         parts.append(f"its update is held: {hold.message}")
     message = "; ".join(parts)
     rollout.report(
-        binding.name,
-        State.DEGRADED,
-        Reason.SERVICE_UNHEALTHY,
-        message,
-        present.steps if present else (),
-        rank=Rank.UNREPAIRED,
+        binding.name, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, steps, rank=Rank.UNREPAIRED
     )
-    if hold is None or hold.reason not in _LIFTING_STEPS:
-        return
+
+
+def steps_to_lift(hold: Hold) -> Steps:
+    """Return the step that lifts a failing service's hold now; empty if the usual ones do."""
+    if hold.reason not in _LIFTING_STEPS:
+        return ()
     if hold.reason == Reason.DRIFTED and hold.until:
-        return  # no command shortens the backoff from another tool
-    rollout.holds[rollout.holds.index(hold)] = replace(hold, steps=(_LIFTING_STEPS[hold.reason],))
+        return ()  # no command shortens the backoff from another tool
+    return (_LIFTING_STEPS[hold.reason],)
 
 
 def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:

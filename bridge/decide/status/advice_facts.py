@@ -11,6 +11,7 @@ from functools import cache
 from typing import TypeVar
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.unrepaired import steps_to_lift
 from bridge.decide.services.unstarted import steps_for_block
 from bridge.decide.status.subject import Subject
 from bridge.decide.versions.approvals import approval_for
@@ -18,9 +19,18 @@ from bridge.decide.versions.cautions import retry_moves_a_service
 from bridge.decide.versions.commands import former_of, is_rolled_back
 from bridge.decide.versions.content_change import cannot_resync
 from bridge.decide.versions.target import Target
-from bridge.model.advice.step import ALIAS, BASE64URL, ROTATE_EVERY, Command, OwnSteps, Setting
+from bridge.model.advice.step import (
+    ALIAS,
+    BASE64URL,
+    ROTATE_EVERY,
+    Command,
+    OwnSteps,
+    Setting,
+    Steps,
+)
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, Unrevoked
+from bridge.model.cycle.findings import leading
 from bridge.model.reasons import Family, Reason, State
 from bridge.model.stored.requests import Approval, Do
 from bridge.model.stored.secret_version import SecretVersion
@@ -34,6 +44,7 @@ class AdviceFacts:
     """The fields of ``Condition`` that say which of the usual steps help."""
 
     pause: str | None = None
+    held_by: tuple[Reason, ...] = ()
     futile: frozenset[str] = frozenset()
     configured: frozenset[Setting] = frozenset()
 
@@ -50,6 +61,7 @@ def advice_facts(subject: Subject, swarm: SwarmView) -> AdviceFacts:
     approvals = _futile_approvals(target, swarm) if is_gated else ()
     return AdviceFacts(
         pause=next((name for name in ("", subject.name) if name in swarm.pauses), None),
+        held_by=tuple(dict.fromkeys(hold.reason for _, hold in subject.holds_on_failing())),
         futile=_shared_set(*_futile_commands(target, swarm), *approvals),
         configured=_shared_set(*configured_keys(target.secret)),
     )
@@ -62,8 +74,11 @@ def own_steps(
     cases = []
     if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
         cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
-    holds = (*subject.holds, *subject.notices)
-    cases += [OwnSteps(hold.reason, hold.service, hold.steps) for hold in holds if hold.steps]
+    lifting = dict(_lifting_steps(subject))
+    for hold in (*subject.holds, *subject.notices):
+        steps = lifting.get((hold.reason, hold.service)) or hold.steps
+        if steps:
+            cases.append(OwnSteps(hold.reason, hold.service, steps))
     for reported in services:
         steps = reported.steps
         service = context.swarm.service_by_name.get(reported.name)
@@ -73,6 +88,16 @@ def own_steps(
         if steps:
             cases.append(OwnSteps(reported.reason, reported.name, steps))
     return tuple(dict.fromkeys(cases))
+
+
+def _lifting_steps(subject: Subject) -> Iterator[tuple[tuple[Reason, str], Steps]]:
+    """Yield the steps for each hold of an unhealthy service, after its reason and the service."""
+    for user, hold in subject.holds_on_failing():
+        if leading(user.findings).reason != Reason.SERVICE_UNHEALTHY:
+            continue  # after a verdict it is rolled back, and can wait
+        when = None if user.needs_update else "the service needs the held version"
+        steps = tuple(replace(step, when=when) for step in steps_to_lift(hold))
+        yield (hold.reason, hold.service), steps
 
 
 def unusable_correction(secret: str, holds: Iterable[Hold]) -> Reason | None:

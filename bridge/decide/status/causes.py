@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import first_expiry, has_lost_credential
-from bridge.decide.rollout.unrepaired import withholds_update
 from bridge.decide.status.advice_facts import unusable_correction
 from bridge.decide.status.findings import Findings
 from bridge.decide.status.subject import Subject
@@ -47,12 +46,30 @@ def _causes(subject: Subject, findings: Findings, context: Context) -> Iterator[
 
 
 def explained(message: str, subject: Subject, shown: StatusFinding) -> str:
-    """Return a message together with the deploys that have caused the finding."""
+    """Return a message together with the deploys or losses that have caused the finding."""
     parts = [notice.message for notice in _repaired_deploys(subject, shown)]
+    if shown.rank in (Rank.SERVICE_ROLLING, Rank.SERVICE_DEGRADED) and _is_only_symptom(shown):
+        parts += _losses(subject)
     parts.append(message)
     if alias := _unmanaged_alias(subject, shown):
         parts.append(alias.message)
-    return "; ".join(parts)
+    return "; ".join(filter(None, parts))
+
+
+def _is_only_symptom(shown: StatusFinding) -> bool:
+    return shown.state == State.ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY
+
+
+def _losses(subject: Subject) -> Iterator[str]:
+    """Yield a sentence for each dead credential that a service has yet to get over."""
+    dead = {v.id: v for user in subject.users if (v := user.dead_credential)}
+    for version in dead.values():
+        fate = "was revoked, or has expired"
+        if version.leased and version.leased.dead:
+            fate = "no longer works"
+        elif version.leased and version.leased.retiring:
+            fate = "is retired"
+        yield f"the credential of {version.docker_name} {fate}"
 
 
 def _unmanaged_alias(subject: Subject, shown: StatusFinding) -> Hold | None:
@@ -84,19 +101,18 @@ def _why_no_working_value(subject: Subject, findings: Findings, context: Context
         if alarm and alarm.cause:
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
-        return _why_tasks_fail(subject, findings)
+        return _why_tasks_fail(subject)
     # It is no use to ask for a new value while none can be had. A withdrawn one has failed first.
     if inner is None or inner.alert == Alert.NO or inner.family == Family.WITHDRAWN:
         return None
     return inner if _asks_for_new_value(shown.reason) else None
 
 
-def _why_tasks_fail(subject: Subject, findings: Findings) -> Reason | None:
-    failing = {u.name for u in findings.users if leading(u.findings).state == State.DEGRADED}
-    for hold in subject.lasting_holds():
-        if hold.service in failing and withholds_update(hold):
+def _why_tasks_fail(subject: Subject) -> Reason | None:
+    for user, hold in subject.holds_on_failing():
+        if user.needs_update:
             return hold.reason
-    return Reason.LEASE_VANISHED if has_lost_credential(subject.deadlines) else None
+    return Reason.LEASE_VANISHED if subject.is_locked_out() else None
 
 
 def _asks_for_new_value(reason: Reason) -> bool:

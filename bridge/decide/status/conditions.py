@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import has_lost_credential, leases_of_removed_entry
+from bridge.decide.credentials.expiry import leases_of_removed_entry
 from bridge.decide.lost_tasks import reason_and_message, tasks_left_behind
 from bridge.decide.plain_messages import with_plain_message
 from bridge.decide.status.advice_facts import (
@@ -75,10 +75,11 @@ def build_condition(
         leases=subject.leases
         if target
         else leases_of_removed_entry(subject.leases, subject.deadlines),
-        lost=has_lost_credential(subject.deadlines),
+        lost=subject.is_locked_out(),
         deadline=shown_deadline(subject, context),
         unrevoked=tuple(unrevoked_credentials(subject.holds, swarm)),
         pause=advice.pause,
+        held_by=advice.held_by,
         futile=advice.futile,
         configured=advice.configured,
         own_steps=own_steps(subject, services, context),

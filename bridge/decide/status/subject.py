@@ -7,14 +7,18 @@ from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import Deadline
+from bridge.decide.credentials.expiry import has_lost_credential
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.unrepaired import withholds_update
+from bridge.decide.status.lockouts import dead_credential, needs_update
 from bridge.decide.versions.overdue import Age
 from bridge.decide.versions.target import Target
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Hold, LeaseCondition
-from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.findings import StatusFinding, leading
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.secret_version import SecretVersion
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,12 +27,16 @@ class User:
 
     Attributes:
         version: The number of the version in its spec; None without one.
+        needs_update: Whether it fails, and its spec is damaged or its credential is dead.
+        dead_credential: The version whose loss it has yet to get over, if any.
     """
 
     name: str
     version: int | None
     asked_by: AskedBy
     findings: Sequence[StatusFinding]
+    needs_update: bool = field(default=False, kw_only=True)
+    dead_credential: SecretVersion | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -70,6 +78,27 @@ class Subject:
         """Return the holds that do not lift by themselves."""
         return [hold for hold in self.holds if not hold.waits]
 
+    def holds_on_failing(self) -> list[tuple[User, Hold]]:
+        """Return the failing services from which a hold keeps an update, each with that hold."""
+        holds = [hold for hold in self.lasting_holds() if withholds_update(hold)]
+        if not holds:
+            return []
+        failing = {u.name: u for u in self.users if leading(u.findings).state == State.DEGRADED}
+        return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
+
+    def is_locked_out(self) -> bool:
+        """Return whether a service has a dead credential, or is not yet up on its replacement."""
+        if has_lost_credential(self.deadlines):
+            return True
+        for user in self.users:
+            if user.dead_credential is None:
+                continue
+            # A service that fails on the replacement, or cannot start, has another problem.
+            is_in_spec = user.dead_credential.identity.version == user.version
+            if is_in_spec or leading(user.findings).state == State.ROLLING:
+                return True
+        return False
+
     def notices_for(self, reason: Reason) -> list[Hold]:
         """Return the notices that have a reason."""
         return [notice for notice in self.notices if notice.reason == reason]
@@ -87,7 +116,13 @@ def users_of(
         current = rollout.bindings[secret.name].current
         number = current.identity.version if current else None
         origin = origins.get(name, AskedBy.REFERENCE)
-        users.append(User(name, number, origin, rollout.findings[secret.name]))
+        findings = rollout.findings[secret.name]
+        is_failing = bool(findings) and rollout.failure_on(secret.name) is not None
+        is_broken = is_failing and needs_update(rollout, secret.name)
+        dead = dead_credential(rollout, secret.name)
+        users.append(
+            User(name, number, origin, findings, needs_update=is_broken, dead_credential=dead)
+        )
     served = {user.name for user in users}
     return users + [user for user in without if user.name not in served]
 

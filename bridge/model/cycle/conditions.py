@@ -199,9 +199,11 @@ class Condition:
         unchecked: Why ``precheck`` does not watch the credential in use; None if it does, or if the
             secret has none.
         cause: The innermost cause, if ``reason`` only follows from it or hides it.
-        lost: Whether a service has a credential that no longer works.
+        lost: Whether a service has a credential that no longer works, or is not yet up on its
+            replacement.
         deadline: When the credential in use expires, if its replacement is held up.
         pause: The name under which the secret is paused; empty if all are, None if it is not.
+        held_by: The reasons of the holds that keep an update from a failing service.
         futile: The commands that would be refused now, or would change nothing.
         configured: The keys that steps may advise, and that are set already.
         own_steps: The steps of its holds, notices and services that have their own.
@@ -230,6 +232,7 @@ class Condition:
     deadline: float | None = None
     unrevoked: tuple[Unrevoked, ...] = ()
     pause: str | None = None
+    held_by: tuple[Reason, ...] = ()
     futile: frozenset[str] = frozenset()
     configured: frozenset[Setting] = frozenset()
     own_steps: tuple[OwnSteps, ...] = ()

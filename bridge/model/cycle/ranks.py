@@ -44,6 +44,10 @@ class Rank(IntEnum):
         "a job fails, and its change is held",
         "Nothing rolls a job back, so only the hold's step brings it another value.",
     )
+    KEEPS_CRASHING = (
+        "tasks keep crashing during an update, or while a change waits for its turn",
+        "The wait for a verdict may last for all of `rollout.timeout`.",
+    )
     CHANGE_HELD = (
         "a change is held, and the service is up",
         "An earlier failure is over, and the hold decides what happens next.",

@@ -12,6 +12,8 @@
 - *Recovered* follows a reported problem once it is resolved and its secret is not rolling. If the
   cause persists elsewhere, it waits for ``min_interval``, so that one message covers many. If the
   cause is a whole server, it waits until the server is back for all secrets.
+- A vanished lease is replaced at once, so no cycle may show it as a problem. Its message opens an
+  incident all the same, and *recovered* follows the rollout of the replacement.
 - Only the leader sends, except that every bridge reports the deadline in an outage of the swarm.
 - A roll that fails again on a newer version is another change.
 - If the clock is set back, times in the future count as now, so that nothing waits for hours.
@@ -87,15 +89,25 @@ def messages_of(
     problems = {p: text for p, text in problems.items() if receiver.concerns(p.place.secret)}
     state = _record_problems(receiver, former, problems, facts.at)
     if former.began is None:
-        return (), replace(state, old=frozenset(problems))
+        return (), _as_new_leader(receiver, state, facts)
     new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
     state = replace(state, happened=_without_repeats((*state.happened, *new)))
-    state = _record_resolved(state, rolling, facts.at)
+    locked_out = (name for name, condition in facts.conditions.items() if condition.lost)
+    state = _record_resolved(state, {*rolling, *locked_out}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_happenings):
         notified, state = step(receiver, state, facts)
         messages += notified
     return tuple(messages), state
+
+
+def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: Facts) -> ReceiverState:
+    """Return the state with the inherited problems, including the losses that are being mended."""
+    inherited = set(state.since)
+    for name, condition in facts.conditions.items():
+        if condition.lost and name in facts.rolling and receiver.concerns(name):
+            inherited.add(Problem(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED))
+    return replace(state, old=frozenset(inherited))
 
 
 def _begun_by_outage(state: ReceiverState, facts: Facts) -> ReceiverState:
@@ -265,4 +277,14 @@ def _notify_happenings(
         descriptions = {happening.secret: happening.words for happening in group}
         messages.append(happened(event, cause, descriptions, facts.at, facts.instance))
         sent[event, cause] = facts.at
+        if event == Topic.LEASE_DANGER:
+            state = _with_incidents(state, group)
     return messages, replace(state, happened=tuple(waiting), sent=sent)
+
+
+def _with_incidents(state: ReceiverState, happenings: Iterable[Happening]) -> ReceiverState:
+    """Record one-off events as reported problems, so that *recovered* follows them."""
+    opened = {Problem(Place(each.event, each.secret, ""), each.cause) for each in happenings}
+    subjects = {problem.place for problem in opened}
+    resolved = {subject: since for subject, since in state.over.items() if subject not in subjects}
+    return replace(state, told=state.told | opened, over=resolved)

@@ -1,0 +1,57 @@
+"""Finds the services that a dead credential or a damaged spec keeps from working."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def needs_update(rollout: ServiceRollout, secret: str) -> bool:
+    """Return whether a service is known not to work until it gets another version of a secret.
+
+    Without such knowledge, a release with a bug is the likelier cause of its crashes.
+    """
+    binding = rollout.bindings[secret]
+    if binding.damage:
+        return True
+    if (
+        binding.current
+        and binding.current.id in _dead_ids(binding, rollout) | binding.target.lapsed
+    ):
+        return True
+    # Swarm starts no task while any of the spec's secrets is removed.
+    return any(other.dangling for other in rollout.bindings.values())
+
+
+def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
+    """Return the credential that no longer works, and that a service has yet to get over."""
+    binding = rollout.bindings[secret]
+    if binding.current is None or binding.current.leased is None:
+        return None
+    if binding.current.id in _dead_ids(binding, rollout):
+        return binding.current
+    if not rollout.status.lacks_tasks:
+        return None
+    # Its tasks may have crashed, so that neither they nor the updated spec show the loss.
+    record = binding.current.open_record(rollout.service.id)
+    if record is None or record.untried:
+        return None  # the former credential of a service at 0 is revoked without harm
+    dead_ids = record.before_ids & _dead_ids(binding, rollout)
+    return next((version for version in binding.target.own if version.id in dead_ids), None)
+
+
+def _dead_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:
+    """Return the ids of a secret's credentials that no longer work."""
+    dead_ids = set(binding.target.ended)
+    if not rollout.context.vault.inferred:
+        return dead_ids
+    # A command without Vault learns of a revocation from the successor, whose label counts it.
+    for newer, older in pairwise(binding.target.mirrors):
+        if newer.leased and older.leased and newer.identity.version == older.identity.version + 1:
+            is_replacement = not set(newer.leased.vanished) <= set(older.leased.vanished)
+            if is_replacement:
+                dead_ids.add(older.id)
+    return dead_ids
