@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from bridge.model.advice.step import ISSUED, KV, Step
+from bridge.model.advice.step import Step
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.advice.words import for_operators, joined
 from bridge.model.cycle.ranks import FIRST_OF_SECRET, Rank
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
-_GROUPS = {KV: "`kv`", ISSUED: "not `kv`"}
 
 
 def with_steps(page: str) -> str:
@@ -34,5 +33,5 @@ def _sentence(step: Step) -> str:
     if step.page:
         step = replace(step, text=f"[{step.text}](../{step.page})", page=None)
     text = for_operators(step, "NAME", "")
-    kinds = _GROUPS.get(step.kinds) or ", ".join(f"`{kind}`" for kind in step.kinds)
+    kinds = step.needs.value if step.needs else ", ".join(f"`{kind}`" for kind in step.kinds)
     return f"({kinds}) {text}" if kinds else text

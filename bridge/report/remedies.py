@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from importlib import import_module
 
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
@@ -47,6 +48,8 @@ def remedy(
         kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
         configured: The settings that the secret has already.
     """
+    # Steps follow from the source's type, and a program may have loaded no configuration.
+    import_module("bridge.sources.kinds")
     condition = Condition(
         name=secret,
         state=State.HELD,

@@ -5,11 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
+from bridge.model.advice.traits import Trait, traits_of
 from bridge.model.reasons import Owner, Reason
-
-KV = ("kv", "kv.lease")
-ISSUED = ("database", "static", "leased", "pki")
-"""The source types whose versions somebody writes, and those that the bridge issues."""
 
 SERVICE = "SERVICE"
 """The word in a command that stands for the affected service."""
@@ -96,7 +93,8 @@ class Step:
         when: A condition that only the reader can judge. The bridge leaves out the steps that it
             knows to be useless.
         then: Whether it follows the step before; otherwise it is an alternative.
-        kinds: The source types that it applies to; empty for all that its action applies to.
+        needs: The trait that the source must have; None if the action says enough.
+        kinds: The source types whose configuration key it names; empty if it names none.
         by: The people who can take it, unless its action can be taken in Vault.
         page: The page that explains it, below ``docs/``.
         optional: Whether nothing is amiss if nobody takes it.
@@ -106,22 +104,23 @@ class Step:
     action: StepAction | None = None
     when: str | None = field(default=None, kw_only=True)
     then: bool = field(default=False, kw_only=True)
+    needs: Trait | None = field(default=None, kw_only=True)
     kinds: tuple[str, ...] = field(default=(), kw_only=True)
     by: Owner = field(default=Owner.BRIDGE, kw_only=True)
     page: str | None = field(default=None, kw_only=True)
     optional: bool = field(default=False, kw_only=True)
 
     def applies_to(self, kind: str) -> bool:
-        """Return whether the step makes sense for a source type; any other type counts as KV."""
-        if kind not in (*KV, *ISSUED):
-            kind = "kv"
+        """Return whether the step makes sense for a source type."""
         if self.kinds:
-            return kind in self.kinds
+            return (kind or "kv") in self.kinds  # a tree's row has no type, and trees are in KV
+        if self.needs:
+            return self.needs in traits_of(kind)
         match self.action:
             case Write() | Undelete() | Command(name="resync" | "adopt"):
-                return kind in KV
+                return Trait.WRITTEN in traits_of(kind)
             case Command(name="rotate"):
-                return kind in ISSUED
+                return Trait.ISSUED in traits_of(kind)
             case _:
                 return True
 

@@ -12,8 +12,6 @@ from functools import partial
 from bridge.model.advice.step import (
     ALIAS,
     BASE64URL,
-    ISSUED,
-    KV,
     ROTATE_EVERY,
     SERVICE,
     Command,
@@ -26,11 +24,11 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
+from bridge.model.advice.traits import Trait
 from bridge.model.reasons import Owner, Reason
 
 _in_vault = partial(Step, by=Owner.VAULT)
 _anybody = partial(Step, by=Owner.WRITER)
-_PIPELINE = ("kv.lease",)
 _DATABASES = "how-to/rotate-database-credentials.md"
 
 
@@ -43,8 +41,8 @@ _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=Tr
 _SEE_TASKS = Step("see why", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
 _NEW_VERSION = Step("write a new version", Write())
-_NEW_LEASE = Step("write another version", Write(), kinds=_PIPELINE)
-_TEMPLATE = Step("correct the template", kinds=ISSUED)
+_NEW_LEASE = Step("write another version", Write(), needs=Trait.PIPELINE)
+_TEMPLATE = Step("correct the template", needs=Trait.ISSUED)
 _JSON = Step("change the format", Setting("format", "json"))
 _RETRY = Step("retry", Command("retry"), when="the service was at fault and is fixed")
 _RENDER = Step(
@@ -77,7 +75,7 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
         _anybody(
             "correct the role in Vault",
             when="the message quotes Vault's backend",
-            kinds=ISSUED,
+            needs=Trait.ISSUED,
         ),
         ROTATE,
         _RETRY,
@@ -94,12 +92,14 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     Reason.OVERDUE: (
         Step("write a new value", Write()),
         ROTATE,
-        Step("rotate it by a schedule", ROTATE_EVERY, kinds=ISSUED),
+        Step("rotate it by a schedule", ROTATE_EVERY, needs=Trait.ISSUED),
     ),
     Reason.PATH_MISSING: (_NEW_VERSION, CORRECT_PATH),
     Reason.NO_VERSION: (Step("write a version", Write()),),
     Reason.VERSION_DELETED: (
-        Step("restore the version", Undelete(), when="it was deleted by mistake", kinds=("kv",)),
+        Step(
+            "restore the version", Undelete(), when="it was deleted by mistake", needs=Trait.PLAIN
+        ),
         replace(_NEW_VERSION, action=Write(corrects=True)),
     ),
     Reason.VERSION_DESTROYED: (_NEW_VERSION,),
@@ -108,12 +108,12 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
         _in_vault(
             "rotate the role",
             Shell(("vault", "write", "-f", "MOUNT/rotate-role/ROLE")),
-            kinds=("static",),
+            needs=Trait.ROTATED,
         ),
     ),
     Reason.FIELD_MISSING: (
         Step("write a version with the field", Write(corrects=True)),
-        Step("correct the field's name in the configuration", kinds=KV),
+        Step("correct the field's name in the configuration", needs=Trait.WRITTEN),
         _TEMPLATE,
     ),
     Reason.FIELD_NOT_TEXT: (Step("write the field as a string", Write(corrects=True)), _JSON),
@@ -124,7 +124,7 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
     ),
     Reason.FORMAT_CANNOT_HOLD: (
         Step("write another value", Write(corrects=True)),
-        Step("correct the keystore's `password_file`", kinds=("pki",)),
+        Step("correct the keystore's `password_file`", needs=Trait.CERTIFICATE),
         replace(_JSON, when="it is `dotenv`"),
     ),
     Reason.TEMPLATE_FAILED: (
@@ -149,7 +149,7 @@ _OF_VAULT: Mapping[Reason, Steps] = {
         _in_vault("grant the capability in the message, or the whole policy", _bridge("policy")),
     ),
     Reason.MOUNT_MISSING: (
-        Step("correct `kv.mount`", kinds=KV),
+        Step("correct `kv.mount`", kinds=("kv", "kv.lease")),
         Step("correct `database.mount`", kinds=("database",)),
         Step("correct `static.mount`", kinds=("static",)),
         Step("correct `leased.path`", kinds=("leased",)),
@@ -161,7 +161,7 @@ _OF_VAULT: Mapping[Reason, Steps] = {
         _in_vault("upgrade the mount", Shell(("vault", "kv", "enable-versioning", "MOUNT/"))),
     ),
     Reason.ROLE_MISSING: (
-        Step("correct `kv.lease.role`", kinds=_PIPELINE),
+        Step("correct `kv.lease.role`", kinds=("kv.lease",)),
         Step("correct `database.role`", kinds=("database",)),
         Step("correct `static.roles`", kinds=("static",)),
         Step("correct `leased.path`", kinds=("leased",)),
@@ -188,11 +188,13 @@ _OF_VAULT: Mapping[Reason, Steps] = {
     ),
     Reason.LEASE_VANISHED: (
         _NEW_LEASE,
-        _in_vault(f"find out who revoked the lease; {_AFTER_RESTORE}", kinds=_PIPELINE, then=True),
-        _in_vault(f"find out who rotated the role; {_AFTER_RESTORE}", kinds=("static",)),
+        _in_vault(
+            f"find out who revoked the lease; {_AFTER_RESTORE}", needs=Trait.PIPELINE, then=True
+        ),
+        _in_vault(f"find out who rotated the role; {_AFTER_RESTORE}", needs=Trait.ROTATED),
         _in_vault(
             f"find out who revoked it or dropped its user; {_AFTER_RESTORE} or the database",
-            kinds=("database", "leased", "pki"),
+            needs=Trait.REVOCABLE,
         ),
     ),
     Reason.LEASE_UNSTABLE: (_in_vault("find out who invalidates them"),),
@@ -202,17 +204,19 @@ _OF_VAULT: Mapping[Reason, Steps] = {
     ),
     Reason.RENEWAL_FAILED: (
         _NEW_LEASE,
-        _in_vault("find out who deleted the role", kinds=_PIPELINE, then=True),
+        _in_vault("find out who deleted the role", needs=Trait.PIPELINE, then=True),
         _in_vault(
             "find out who deleted the role, or what the message names; the bridge replaces the"
             " credential before it expires",
-            kinds=ISSUED,
+            needs=Trait.ISSUED,
         ),
     ),
     Reason.FOREIGN_LEASE: (
-        _anybody("check the pipeline", kinds=_PIPELINE, page="how-to/hold-leases-of-a-pipeline.md"),
+        _anybody(
+            "check the pipeline", needs=Trait.PIPELINE, page="how-to/hold-leases-of-a-pipeline.md"
+        ),
         replace(_NEW_LEASE, then=True),
-        Step("find out who wrote the labels", kinds=ISSUED),
+        Step("find out who wrote the labels", needs=Trait.ISSUED),
         replace(ROTATE, then=True),
     ),
     Reason.CERTIFICATE_INVALID: (
@@ -225,29 +229,30 @@ _OF_VAULT: Mapping[Reason, Steps] = {
 def after_failed_revocation(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
     """Return the steps for ``RevocationFailed``, given the arguments that name the lease."""
     revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
-    with_user = ("kv.lease", "database")
     return (
-        _anybody(f"lock the user {user} in the database now", kinds=with_user),
-        _anybody("end its sessions", kinds=with_user, then=True),
+        _anybody(f"lock the user {user} in the database now", needs=Trait.DATABASE_USER),
+        _anybody("end its sessions", needs=Trait.DATABASE_USER, then=True),
         _anybody(
             "hand over what it owns, or correct the role's `revocation_statements`, and revoke it",
             revoke,
-            kinds=with_user,
+            needs=Trait.DATABASE_USER,
             then=True,
             page=f"{_DATABASES}#when-something-fails",
         ),
-        _anybody("disable the credential where it is accepted", kinds=("leased",)),
+        _anybody("disable the credential where it is accepted", needs=Trait.OTHER_LEASE),
         _anybody(
             "correct what keeps Vault from revoking it; this shows the error",
             revoke,
-            kinds=("leased",),
+            needs=Trait.OTHER_LEASE,
             then=True,
         ),
         _anybody(
             "correct what the message names; the former password works until then",
-            kinds=("static",),
+            needs=Trait.ROTATED,
         ),
-        _anybody("correct what the message names; the revocation is tried again", kinds=("pki",)),
+        _anybody(
+            "correct what the message names; the revocation is tried again", needs=Trait.CERTIFICATE
+        ),
     )
 
 
@@ -339,7 +344,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     Reason.PAUSED: (Step("resume it", Command("resume"), when="the pause may end"),),
     Reason.SET_ASIDE: (
         _CORRECT,
-        Step("leave the services where they are", Wait(), kinds=ISSUED),
+        Step("leave the services where they are", Wait(), needs=Trait.ISSUED),
         Step(
             "resume it",
             Command("resume"),
@@ -388,7 +393,7 @@ _OF_OPERATORS: Mapping[Reason, Steps] = {
     ),
     Reason.FIELDS_SHARED: (
         Step("give all files the same"),
-        Step("configure a second secret with the same Vault path", kinds=KV),
+        Step("configure a second secret with the same Vault path", needs=Trait.WRITTEN),
     ),
     Reason.TEMPLATING_ENDS: (
         Step("leave it so", Wait(), when="Vault has the final content"),

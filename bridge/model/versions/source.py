@@ -95,6 +95,9 @@ class Source(ABC):
     For a versioned source: whether a version may name the lease of a credential.
     """
 
+    has_fixed_expiry: ClassVar[bool] = False
+    """Whether its credentials carry their own expiry, as certificates do."""
+
     layout: ClassVar[int] = 1
     """The label layout that its Docker secrets need: see ``OWN_LAYOUT``."""
 
@@ -187,7 +190,9 @@ class Source(ABC):
 
     @property
     def ending(self) -> Ending:
-        """The way its credentials become invalid; by default derived from ``has_lease``."""
+        """The way its credentials become invalid."""
+        if self.has_fixed_expiry:
+            return Ending.EXPIRY
         return Ending.LEASE if self.has_lease else Ending.ROTATION
 
     @property
@@ -314,6 +319,11 @@ class RoleSet(Source):
             f" `vault write -f {self.mount}/rotate-role/{role}` sets one, and locks out whatever"
             " still uses the present one"
         )
+
+
+def source_type(key: str) -> type[Source] | None:
+    """Return the type of source that a configuration key selects; None for an unknown key."""
+    return next((kind for kind in _KINDS if getattr(kind, "key", None) == key), None)
 
 
 def source_from(label: Mapping[str, Any]) -> Source:

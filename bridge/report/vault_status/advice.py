@@ -9,7 +9,6 @@ from bridge import encode
 from bridge.decide.advice import next_steps, one_after_another, steps_for_unchecked
 from bridge.decide.vault_requests import FIELDS
 from bridge.model.advice.step import (
-    KV,
     Command,
     ReplaceIssuer,
     Shell,
@@ -19,6 +18,7 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
+from bridge.model.advice.traits import Trait, traits_of
 from bridge.model.advice.words import for_operators, linked, sentence
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
@@ -158,7 +158,7 @@ class VaultReader:
         return _OTHERS.get(step.by, "")
 
     def _is_for_pipeline(self, step: Step) -> bool:
-        return isinstance(step.action, Write) and self.condition.kind == "kv.lease"
+        return isinstance(step.action, Write) and Trait.PIPELINE in traits_of(self.condition.kind)
 
     def _own_sentence(self, step: Step) -> str | None:
         """Return a step with its ``vault`` command; None if it has none."""
@@ -193,7 +193,11 @@ class VaultReader:
         if self.requests is None or command.name not in FIELDS:
             return None
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
-        if command.name == "approve" and condition.kind in KV and not command.for_all:
+        if (
+            command.name == "approve"
+            and Trait.WRITTEN in traits_of(condition.kind)
+            and not command.for_all
+        ):
             # A later version, which nobody has seen, is not approved with it.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
         name = "" if command.for_all else condition.name

@@ -17,7 +17,7 @@ from bridge.model.versions.documents import (
     Unknown,
     Unreadable,
 )
-from bridge.model.versions.source import Ending, Identity, Source, StoredLease, StoredVersion
+from bridge.model.versions.source import Identity, Source, StoredLease, StoredVersion
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
@@ -49,6 +49,7 @@ class PkiRole(Source):
     key: ClassVar[str] = "pki"
     leased: ClassVar[bool] = True
     has_lease: ClassVar[bool] = False
+    has_fixed_expiry: ClassVar[bool] = True
     layout: ClassVar[int] = 2
     paired_fields: ClassVar[frozenset[str] | None] = frozenset(("certificate", "private_key"))
 
@@ -123,11 +124,6 @@ class PkiRole(Source):
             "private_key_format": self.private_key_format,
         }
         return "POST", {key: value for key, value in data.items() if value}
-
-    @property
-    def ending(self) -> Ending:
-        """How a credential becomes invalid: a certificate expires."""
-        return Ending.EXPIRY
 
     @property
     def revokes(self) -> bool:

@@ -7,12 +7,13 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.advice import next_steps
-from bridge.model.advice.step import ISSUED, KV, Command, OwnSteps, Step, Write
+from bridge.model.advice.step import Command, OwnSteps, Step, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.versions import source
 from bridge.sources.kinds import KINDS
 from tests.support.builders import (
     BORN,
@@ -40,9 +41,24 @@ def test_a_reason_has_steps_if_somebody_acts_on_it():
     assert set(USUAL_STEPS) == {reason for reason in Reason if reason.owner != Owner.NOBODY}
 
 
-def test_steps_know_every_source_type():
-    assert {kind.key for kind in KINDS if kind.noun.leased} == set(ISSUED)
-    assert {kind.key for kind in KINDS if not kind.noun.leased} <= set(KV)
+@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.key)
+def test_steps_name_the_keys_of_every_source_type(kind):
+    reasons = [Reason.MOUNT_MISSING, *([Reason.ROLE_MISSING] if kind.noun.leased else [])]
+    for reason in reasons:
+        assert any(kind.key in step.kinds for step in USUAL_STEPS[reason]), reason
+
+
+@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.key)
+def test_a_new_source_gets_the_advice_of_one_with_its_properties(kind, monkeypatch):
+    monkeypatch.setattr(source, "_KINDS", list(vars(source)["_KINDS"]))
+    type("New", (kind.noun,), {"key": "new"})
+    for steps in USUAL_STEPS.values():
+        expected = [step for step in steps if step.applies_to(kind.key) and not step.kinds]
+        assert [step for step in steps if step.applies_to("new")] == expected
+
+
+def test_an_unknown_source_is_told_neither_to_write_nor_to_rotate():
+    assert actions(held(Reason.FAILED_ELSEWHERE, kind="unknown")) == [Command("retry")]
 
 
 def test_a_command_stands_in_the_action_and_not_in_the_words():
