@@ -258,6 +258,7 @@ NAMES = {
 
 RETIRED = {
     "decide.credentials.expiry": {"expiry_alarms": "released.conditions"},
+    "decide.credentials.stage": {"lease_ends": "released.leases"},
     "decide.plain_messages": {"with_plain_messages": "released.conditions"},
     "decide.refusals": {"show_refusals": "released.conditions"},
     "decide.stale_deploys": {"with_stale_deploys": "released.conditions"},
@@ -268,6 +269,15 @@ RETIRED = {
         "services_without": "released.conditions",
         "unmapped": "released.conditions",
         "with_standing": "released.conditions",
+    },
+    "decide.versions.content_change": {"how_it_comes": "released.remedies"},
+    "model.stored.requests": {"way_to_resume": "released.remedies"},
+    "setup.advice": {"pinned_by": "released.remedies"},
+    "report.remedies": {
+        "Remedies": "released.remedies",
+        "read_page": "released.remedies",
+        "remedies_of": "released.remedies",
+        "remedy_of": "released.remedies",
     },
 }
 """Maps a current module to the released names that have left it, each with its present module."""

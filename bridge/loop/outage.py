@@ -15,13 +15,15 @@ from math import inf
 from typing import Any
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.lifetimes import last_known_lives
 from bridge.decide.credentials.outage import (
     kept_credential,
     next_lookup,
     renewals_in_outage,
     versions_to_keep,
 )
-from bridge.decide.credentials.stage import lease_ends, vanished
+from bridge.decide.credentials.remembered import remembered_expiry
+from bridge.decide.credentials.stage import vanished
 from bridge.errors import Cancelled, VaultError
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import Tend, TendGeneration
@@ -90,10 +92,9 @@ class Renewer:
         self._memory = Memory()
         self._due: dict[str, float] = {}
         self._remember()
-        expiries = self._memory.lease_ends
         self._versions = sorted(
             versions_to_keep(last_read, desired.instance),
-            key=lambda version: expiries.get(version.id, inf),
+            key=lambda version: remembered_expiry(version, self._memory) or inf,
         )
 
     def outage(self, since: float) -> Outage:
@@ -159,7 +160,7 @@ class Renewer:
 
     def _remember(self) -> None:
         context = self._context()
-        self._memory = Memory(vanished=vanished(context), lease_ends=lease_ends(context))
+        self._memory = Memory(vanished=vanished(context), lives=last_known_lives(context))
 
     def _context(self) -> Context:
         now = self._clock()

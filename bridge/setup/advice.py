@@ -10,7 +10,6 @@ from math import inf
 from typing import Any
 
 from bridge.keys.durations import duration_text
-from bridge.model.swarm.service import STACK
 
 Json = Mapping[str, Any]
 
@@ -188,16 +187,3 @@ def _health_advice(container: Json, image: Json | None, start_first: bool) -> It
             "the next task is stopped as soon as this one's process has started, ready or not"
         )
     yield f"no health check ({where}): {consequence}; give it a `healthcheck`"
-
-
-def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...]]:
-    """Return the stack that deployed a service, and which of these secrets the service refers to.
-
-    The name is empty if no stack deployed it. The content of the stack's file is not known, but its
-    next deploy will write these references again.
-    """
-    spec = service["Spec"]
-    stack = (spec.get("Labels") or {}).get(STACK, "")
-    container = spec["TaskTemplate"].get("ContainerSpec") or {}
-    referenced = (ref["SecretName"] for ref in container.get("Secrets") or ())
-    return stack, tuple(name for name in referenced if name in names)

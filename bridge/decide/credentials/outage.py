@@ -8,6 +8,7 @@ it permanent, which is safe once its Docker secret is known to exist.
 from __future__ import annotations
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.remembered import remembered_expiry
 from bridge.decide.credentials.renew import tend
 from bridge.decide.credentials.revoke import SLACK
 from bridge.decide.credentials.stage import Generation, Stage, generation_of, renew_lease
@@ -101,7 +102,7 @@ def next_lookup(version: SecretVersion, context: Context) -> float:
     if decision.chains or not times or generation.hard_end == _expiry(generation, context):
         # A renewal has failed, Vault does not answer, or no renewal helps unless the role changes.
         ends = [life.ends for life in (generation.lease, generation.custody) if life]
-        expiry = min(ends, default=context.memory.lease_ends.get(version.id))
+        expiry = min(ends, default=remembered_expiry(version, context.memory))
         pause = LONGEST_PAUSE
         if expiry is not None and expiry > now:
             pause = min(max(SHORTEST_PAUSE, (expiry - now) / 8), LONGEST_PAUSE)
@@ -139,7 +140,7 @@ def _expiry(generation: Generation, context: Context) -> float | None:
     if generation.lease:
         return generation.lease.ends
     version_id, memory = generation.mirror.id, context.memory
-    times = (memory.lease_ends.get(version_id), memory.vanished.get(version_id))
+    times = (remembered_expiry(generation.mirror, memory), memory.vanished.get(version_id))
     return min((at for at in times if at is not None), default=generation.hard_end)
 
 

@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bridge.decide.versions.target import Target
-from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import DesiredSecret, Format
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -29,12 +27,6 @@ def content_change(target: Target) -> str:
         part = "content of a file" if version.file else "template"
         message = f"{version.docker_name} was made with another {part} than the configuration has"
     return message
-
-
-def how_it_comes(secret: DesiredSecret) -> str:
-    """Say how services get the content that is configured now."""
-    steps = (step for step in USUAL_STEPS[Reason.CONTENT_CHANGED] if step.applies_to(secret.kind))
-    return in_words(steps, secret.name)
 
 
 def _readable_shape(shape: str) -> str:

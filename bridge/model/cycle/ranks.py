@@ -52,6 +52,10 @@ class Rank(IntEnum):
         "a change is held, and the service is up",
         "An earlier failure is over, and the hold decides what happens next.",
     )
+    UNREPAIRED = (
+        "the service fails, and its spec is damaged or its change is held",
+        "It quotes the failure, and says why that lasts. It is left out if a version is to blame.",
+    )
     VERSION_FAILED = (
         "a version has failed on the service, as its labels record",
         "It explains missing tasks, and says which version the service has now.",
@@ -60,10 +64,6 @@ class Rank(IntEnum):
     UNPLACED = (
         "no node takes the service's tasks",
         "No value and no log helps a task that never starts.",
-    )
-    UNREPAIRED = (
-        "the service fails, and its spec is damaged or its change is held",
-        "It says why the failure lasts.",
     )
     FAILS_AFTER_ROLLBACK = (
         "the service fails after an operator's rollback",

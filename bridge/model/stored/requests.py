@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
-from bridge.model.advice.spelling import Spelling
 from bridge.model.text.times import instant
 from bridge.model.versions.labels import ASKED, PREFIX, REQUESTED, read_by_name
 from bridge.model.versions.source import BY_HAND, Identity
@@ -305,11 +304,6 @@ def resumed_label(name: str = "") -> str:
 def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
     """Return the pause that applies to a secret: the global one, or else its own."""
     return pauses.get("") or pauses.get(name)
-
-
-def way_to_resume(name: str, pauses: Mapping[str, Pause]) -> str:
-    """Return the command that resumes a secret, for a shell."""
-    return Spelling.SHELL.resume(name, pauses).strip("`")
 
 
 def read_wishes(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:

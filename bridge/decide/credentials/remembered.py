@@ -1,0 +1,15 @@
+"""Answers when a lease ends once Vault no longer says so."""
+
+from __future__ import annotations
+
+from bridge.model.cycle.memory import Memory
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
+    """Return a lease's expiry by the last lookup that found it; None without one."""
+    life = memory.lives.get(version.id)
+    # The end of a static password is only a schedule, which Vault may miss.
+    if life and version.leased and version.leased.is_tracked:
+        return life.ends
+    return memory.lease_ends.get(version.id)  # only a program's own ``Memory`` has these

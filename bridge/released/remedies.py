@@ -1,0 +1,90 @@
+"""The functions that worded remedies before ``decide.advice`` chose the steps."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from bridge.model.advice.spelling import Spelling
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.advice.words import in_words
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.cycle.conditions import Condition
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Pause
+from bridge.model.swarm.service import STACK
+from bridge.report.next_step import next_step
+from bridge.report.remedies import remedy
+from bridge.setup.advice import Json
+
+_ROW = re.compile(r"^\| `(\w+)` \| .+ \| (.+) \|$", re.MULTILINE)
+_LINK = re.compile(r"\[([^\]]+)\]\((?:\.\./)?([^)#]+)[^)]*\)")
+_FOR_KINDS = re.compile(r"((?:`[a-z.]+`(?:, )?)+): ")
+"""The prefix of a line that applies only to some source types, see ``DesiredSecret.kind``."""
+
+Remedies = Mapping[str, Mapping[str, str]]
+"""Remedies by reason and source type; the empty source type is the fallback."""
+
+
+def read_page(text: str) -> Remedies:
+    """Parse the remedies from a reference page, for programs. The bridge itself reads none.
+
+    Links become the path of the page below ``docs/``.
+    """
+    rows = ((name, dict(_by_kind(cell))) for name, cell in _ROW.findall(text))
+    return {name: by_kind for name, by_kind in rows if any(by_kind.values())}
+
+
+def _by_kind(cell: str) -> Iterator[tuple[str, str]]:
+    for line in _LINK.sub(r"\1 (docs/\2)", cell).split("<br>"):
+        kinds = _FOR_KINDS.match(line)
+        advice = line[kinds.end() :] if kinds else line
+        for kind in re.findall(r"[a-z.]+", kinds[1]) if kinds else [""]:
+            yield kind, "" if advice == "nothing" else advice
+
+
+def remedies_of(
+    reason: Reason, kinds: Mapping[str, str], service: str = ""
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield each distinct remedy for secrets that share a reason, with the secrets it applies to.
+
+    Args:
+        kinds: Source type by secret name; an empty name stands for all secrets.
+        service: Name of the affected service; empty if there is none, or several.
+    """
+    name = next(iter(kinds)) if len(kinds) == 1 else ""
+    secrets_by_text: dict[str, list[str]] = {}
+    for secret, kind in kinds.items():
+        text = remedy(reason, name or "NAME", service, kind=kind)
+        secrets_by_text.setdefault(text, []).append(secret)
+    yield from ((text, names) for text, names in secrets_by_text.items() if text)
+
+
+def remedy_of(condition: Condition) -> str:
+    """Return the remedy for a secret's innermost cause; ``next_step`` adds pause and deadline."""
+    return next_step(replace(condition, pause=None, deadline=None, lost=False))
+
+
+def how_it_comes(secret: DesiredSecret) -> str:
+    """Say how services get the content that is configured now."""
+    steps = (step for step in USUAL_STEPS[Reason.CONTENT_CHANGED] if step.applies_to(secret.kind))
+    return in_words(steps, secret.name)
+
+
+def way_to_resume(name: str, pauses: Mapping[str, Pause]) -> str:
+    """Return the command that resumes a secret, for a shell."""
+    return Spelling.SHELL.resume(name, pauses).strip("`")
+
+
+def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...]]:
+    """Return the stack that deployed a service, and which of these secrets the service refers to.
+
+    The name is empty if no stack deployed it. The content of the stack's file is not known, but its
+    next deploy will write these references again.
+    """
+    spec = service["Spec"]
+    stack = (spec.get("Labels") or {}).get(STACK, "")
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    referenced = (ref["SecretName"] for ref in container.get("Secrets") or ())
+    return stack, tuple(name for name in referenced if name in names)
