@@ -64,7 +64,7 @@ def test_revoked_lease_is_reported_until_the_service_is_up_again(lab, leased_dat
     lab.vault.put(f"sys/leases/revoke-prefix/{lease.rpartition('/')[0]}", sync=True)
 
     def new_tasks_are_starting():
-        tasks = (t for t in lab.swarm.tasks(lab.name("api")) if t["Status"]["State"] == "starting")
+        tasks = (t for t in lab.swarm.call("GET", "/tasks") if t["Status"]["State"] == "starting")
         return sum(lab.name("db_v2") in str(task["Spec"]) for task in tasks) == 2
 
     eventually(new_tasks_are_starting)

@@ -1,17 +1,19 @@
 """A service that is down is never exit 0, and the first step helps."""
 
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 from bridge.decide.advice import next_steps
-from bridge.model.advice.step import Command
+from bridge.model.advice.step import Command, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State
 from bridge.report.status.exits import exit_code
 from tests.model.test_leased import at_rest
 from tests.model.test_model import Model
 from tests.support.fakes import POISON
+from tests.unit.decide.rollout.test_repairs import Shop, secret
 
 ACTIONS = ["pause", "rollback", "continue"]
 
@@ -152,3 +154,24 @@ def test_a_revoked_credential_is_reported_until_its_service_is_up_again():
             assert "revoked" in condition.message
     assert seconds_down
     assert not exit_code(model.plan_of_status())
+
+
+@pytest.mark.parametrize(("leased", "rotation"), [(False, Write()), (True, Command("rotate"))])
+def test_the_steps_for_taking_a_secret_away_leave_the_service_without_it(leased, rotation):
+    shop = Shop(leased=leased)
+    shop.swarm.edit(
+        shop.api, lambda spec: spec["Labels"].update({"com.docker.stack.namespace": "shop"})
+    )
+    shop.deploy()
+    shop.runs()
+    *_, unlist, deploy, rotate = next_steps(shop.db)
+    assert (unlist.then, deploy.then, rotate.then, rotate.action) == (False, True, True, rotation)
+
+    shop.desired = replace(shop.desired, secrets=(secret("db", "canary", leased=leased),))
+    shop.runs()
+    assert shop.spec == {"db_v2"}  # the first step alone takes nothing away
+    shop.deploy()
+    shop.rotate("p3")
+    shop.runs()
+    assert not shop.spec | shop.running
+    assert (shop.db.reason, shop.db.running_version) == (Reason.UP_TO_DATE, 3)
