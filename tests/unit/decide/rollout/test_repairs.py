@@ -349,7 +349,8 @@ def test_a_window_hides_no_crash_loop_on_an_intact_spec():
     newer_awaits_window(shop)
     shop.swarm.rejected.add("p2")
     shop.seconds_pass(12)
-    assert_degraded(shop, Reason.WINDOW_CLOSED)
+    assert_degraded(shop, None)
+    assert next_steps(shop.db)[0].action.only_shows
     shop.follow_the_step()
     assert shop.running == {"db_v3"}
 
