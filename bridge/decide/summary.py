@@ -200,7 +200,7 @@ def _is_waited_for(
     waiting = (backoff for chain in wanted for backoff in backoffs_of(chain, context))
     if any(backoff.passes for backoff in waiting):
         return True
-    return any(s.state == State.ROLLING for c in conditions for s in c.services)
+    return any(s.is_rolling for c in conditions for s in c.services)
 
 
 def _ages(targets: Iterable[Target], context: Context) -> dict[str, Age]:

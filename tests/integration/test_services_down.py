@@ -30,9 +30,9 @@ def test_bad_value_that_was_written_at_0_is_rolled_back_after_the_first_crashes(
     scale(lab, 1)
 
     bridge.wait_for("rolling_back")
-    bridge.wait_for("state", reason="RollFailed")
-    eventually(lambda: lab.status(code=5)[lab.name("key")]["running_version"] == 1)
+    eventually(lambda: len(bridge.lines("rolling_back")) == 2)  # it has had its one try alone
     eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [good])
+    assert lab.status(code=5)["key"]["reason"] == "RollFailed"
 
 
 def test_revoked_lease_is_reported_until_the_service_is_up_again(lab, leased_database, inbox):
@@ -46,6 +46,7 @@ def test_revoked_lease_is_reported_until_the_service_is_up_again(lab, leased_dat
     script = "until [ -s /lost ] && grep -qFf /lost /run/secrets/db; do sleep 0.3; done; false"
     lab.service(
         "api",
+        runs=False,
         replicas=2,
         secrets=[(lab.name("db_v1"), "db")],
         command=["sh", "-c", script],
@@ -68,7 +69,7 @@ def test_revoked_lease_is_reported_until_the_service_is_up_again(lab, leased_dat
         return sum(lab.name("db_v2") in str(task["Spec"]) for task in tasks) == 2
 
     eventually(new_tasks_are_starting)
-    assert "revoked" in lab.status(code=3)[lab.name("db")]["message"]
+    assert "revoked" in lab.status(code=3)["db"]["message"]
     eventually(lambda: any(title.startswith("Lease in danger") for title in inbox.titles))
 
     lost.write_text("nobody\n")

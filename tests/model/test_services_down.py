@@ -175,3 +175,20 @@ def test_the_steps_for_taking_a_secret_away_leave_the_service_without_it(leased,
     shop.runs()
     assert not shop.spec | shop.running
     assert (shop.db.reason, shop.db.running_version) == (Reason.UP_TO_DATE, 3)
+
+
+def test_a_value_that_settles_hides_no_crashes_and_is_not_hidden_by_them():
+    model = settled()
+    model.configure_rollout(settle=30.0, settle_max=60.0)
+    model.falls_ill("a")
+    scale(model, 2, "a")
+    model.seconds_pass(30)
+    model.rotate("db", "good")
+    model.seconds_pass(3)
+    is_rolling = set()
+    for _ in range(4):  # its tasks are up between two crashes
+        model.seconds_pass(1)
+        service = status_of(model).services[0]
+        assert service.state == State.DEGRADED
+        is_rolling.add(service.is_rolling)
+    assert True in is_rolling

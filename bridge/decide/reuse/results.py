@@ -162,7 +162,7 @@ def _reports_by_secret(decided: Decided) -> defaultdict[str, SecretResult]:
     for condition in plan.conditions:
         result = results[condition.name]
         result.condition = condition
-        result.is_rolling = any(service.state == State.ROLLING for service in condition.services)
+        result.is_rolling = any(service.is_rolling for service in condition.services)
     for hold in plan.holds:
         results[hold.secret].holds += (hold,)
     for notice in plan.notices:

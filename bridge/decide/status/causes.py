@@ -48,16 +48,12 @@ def _causes(subject: Subject, findings: Findings, context: Context) -> Iterator[
 def explained(message: str, subject: Subject, shown: StatusFinding) -> str:
     """Return a message together with the deploys or losses that have caused the finding."""
     parts = [notice.message for notice in _repaired_deploys(subject, shown)]
-    if shown.rank in (Rank.SERVICE_ROLLING, Rank.SERVICE_DEGRADED) and _is_only_symptom(shown):
+    if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
         parts += _losses(subject)
     parts.append(message)
     if alias := _unmanaged_alias(subject, shown):
         parts.append(alias.message)
     return "; ".join(filter(None, parts))
-
-
-def _is_only_symptom(shown: StatusFinding) -> bool:
-    return shown.state == State.ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY
 
 
 def _losses(subject: Subject) -> Iterator[str]:

@@ -96,6 +96,16 @@ class ServiceCondition:
         return f"{self.name}: {self.message}"
 
     @property
+    def is_rolling(self) -> bool:
+        """Whether work goes on by itself, even if crashes are shown instead."""
+        if self.state == State.ROLLING:
+            return True
+        if self.reason != Reason.SERVICE_UNHEALTHY:
+            return False
+        # `sync` must not end while the corrected value of a crashing service is only settling.
+        return any(f.rank == Rank.CHANGE_HELD and f.state == State.ROLLING for f in self.outranked)
+
+    @property
     def shown_state(self) -> str:
         """The state for people: a service that has the right version may be unhealthy."""
         if (self.state, self.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
