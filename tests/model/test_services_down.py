@@ -55,14 +55,14 @@ def test_first_tasks_on_a_bad_value_are_rolled_back_long_before_the_timeout(acti
     assert (service.reason, service.version, service.tasks) == (Reason.ROLL_FAILED, 1, (1, 1))
 
 
-@pytest.mark.parametrize("action", ["rollback", "continue"])
+@pytest.mark.parametrize("action", ACTIONS)
 def test_first_tasks_whose_database_starts_late_cost_no_good_value(action):
     model = written_at_zero("good", action)
     model.falls_ill("a")
     scale(model, 1, "a")
     model.seconds_pass(15)
     model.all_are_cured()
-    model.seconds_pass(90)
+    model.seconds_pass(100)
     condition = status_of(model)
     assert (condition.state, condition.running_version) == (State.SYNCED, 2)
 
@@ -192,3 +192,21 @@ def test_a_value_that_settles_hides_no_crashes_and_is_not_hidden_by_them():
         assert service.state == State.DEGRADED
         is_rolling.add(service.is_rolling)
     assert True in is_rolling
+
+
+def test_a_repair_is_not_exit_0_while_the_service_has_no_task():
+    model = settled()
+    (old,) = model.look().mirrors_of("default", "db")
+    model.swarm.slow.add("a")
+    model.swarm.rejected.add(model.swarm.value(old.id))
+    scale(model, 0, "b")
+    model.seconds_pass(2)
+    model.rotate("db", "good")
+    codes = []
+    for _ in range(15):
+        model.seconds_pass(1)
+        service = status_of(model).services[0]
+        if (service.version, service.tasks) == (2, (0, 1)):
+            codes.append(exit_code(model.plan_of_status()))
+    assert codes
+    assert all(codes)

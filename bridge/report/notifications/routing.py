@@ -92,8 +92,7 @@ def messages_of(
         return (), _as_new_leader(receiver, state, facts)
     new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
     state = replace(state, happened=_without_repeats((*state.happened, *new)))
-    locked_out = (name for name, condition in facts.conditions.items() if condition.lost)
-    state = _record_resolved(state, {*rolling, *locked_out}, facts.at)
+    state = _record_resolved(state, {*rolling, *_locked_out(facts)}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_happenings):
         notified, state = step(receiver, state, facts)
@@ -101,11 +100,15 @@ def messages_of(
     return tuple(messages), state
 
 
+def _locked_out(facts: Facts) -> set[str]:
+    return {name for name, condition in facts.conditions.items() if condition.lost}
+
+
 def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: Facts) -> ReceiverState:
     """Return the state with the inherited problems, including the losses that are being mended."""
     inherited = set(state.since)
-    for name, condition in facts.conditions.items():
-        if condition.lost and name in facts.rolling and receiver.concerns(name):
+    for name in _locked_out(facts) & facts.rolling:
+        if receiver.concerns(name):
             inherited.add(Problem(Place(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED))
     return replace(state, old=frozenset(inherited))
 
