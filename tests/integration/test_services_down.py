@@ -30,7 +30,7 @@ def test_bad_value_that_was_written_at_0_is_rolled_back_after_the_first_crashes(
     scale(lab, 1)
 
     bridge.wait_for("rolling_back")
-    eventually(lambda: len(bridge.lines("rolling_back")) == 2)  # it has had its one try alone
+    eventually(lambda: len(bridge.lines("set_aside")) == 2)  # it has had its one try alone
     eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [good])
     assert lab.status(code=5)["key"]["reason"] == "RollFailed"
 

@@ -21,9 +21,10 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, Service
-from bridge.model.swarm.task_history import RECOVERED
+from bridge.model.swarm.task_history import CRASHES, RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
+from bridge.model.text.times import moment
 
 TIME_FOR_VERDICT = 20.0
 """Seconds from the start of an update in which its crashes are left to Swarm and the verdict."""
@@ -91,6 +92,28 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
         if outlook_of(rollout, name) != Outlook.STUCK:
             reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
             rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
+
+
+def report_still_down(rollout: ServiceRollout) -> None:
+    """Report a service that failed before its update, until one of its tasks is up.
+
+    An ordinary ``stop-first`` update of one replica has no task for a moment too, which is fine.
+    """
+    status = rollout.status
+    if not status.lacks_tasks or any(task.running for task in rollout.observed.tasks):
+        return
+    for change in status.changes:
+        if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
+            continue
+        # The update may have begun between two crashes, when all tasks were up.
+        crashes = rollout.history.ended(CRASHES, after=moment(change.record.at) - RECOVERED)
+        has_crashed = any(change.version.id not in task.secret_ids for task in crashes)
+        if change.record.unhealthy or has_crashed:
+            reason, message = (
+                Reason.SERVICE_UNHEALTHY,
+                "it failed before this update, and is not up yet",
+            )
+            rollout.report(change.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
 
 
 def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:

@@ -14,6 +14,9 @@ from bridge.model.reasons import Family, State
 
 _HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
 
+_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
+"""The failures that stop no update."""
+
 
 class Outlook(Enum):
     """The prospect of one service with regard to one secret."""
@@ -25,8 +28,7 @@ class Outlook(Enum):
 
 def outlook_of(rollout: ServiceRollout, secret: str) -> Outlook:
     """Return a service's prospect, by what the steps have found so far."""
-    # Crashes without a verdict stop no update.
-    findings = [each for each in rollout.findings[secret] if each.rank != Rank.KEEPS_CRASHING]
+    findings = [each for each in rollout.findings[secret] if each.rank not in _WITHOUT_VERDICT]
     kinds = {finding.rank for finding in findings}
     states = {finding.state for finding in findings}
     if Rank.UPDATE_SENT in kinds:

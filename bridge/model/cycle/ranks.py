@@ -86,6 +86,10 @@ class Rank(IntEnum):
         "tasks are being replaced, or are baking",
         "It says more than that a change is due.",
     )
+    STILL_DOWN = (
+        "the service failed before its update, and has no task yet",
+        "The update may repair it, so this only keeps the exit code from being 0.",
+    )
     CHANGE_DUE = ("the spec lacks the version that it should have", "The service is not synced.")
     RELEASE_LOST = (
         "Swarm has rolled a stale deploy back",
