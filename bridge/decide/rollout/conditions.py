@@ -100,15 +100,18 @@ def report_still_down(rollout: ServiceRollout) -> None:
     An ordinary ``stop-first`` update of one replica has no task for a moment too, which is fine.
     """
     status = rollout.status
-    if not status.lacks_tasks or any(task.running for task in rollout.observed.tasks):
+    if not status.lacks_tasks or rollout.observed.progress.good:
         return
+    has_old_task = any(task.running for task in rollout.observed.tasks)
     for change in status.changes:
         if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
             continue
         # The update may have begun between two crashes, when all tasks were up.
         crashes = rollout.history.ended(CRASHES, after=moment(change.record.at) - RECOVERED)
-        has_crashed = any(change.version.id not in task.secret_ids for task in crashes)
-        if change.record.unhealthy or has_crashed:
+        old_crashes = sum(change.version.id not in task.secret_ids for task in crashes)
+        if has_old_task and old_crashes <= 1:
+            continue  # that task serves meanwhile
+        if change.record.unhealthy or old_crashes:
             reason, message = (
                 Reason.SERVICE_UNHEALTHY,
                 "it failed before this update, and is not up yet",
