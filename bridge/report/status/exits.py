@@ -9,7 +9,6 @@ from bridge.errors import Exit
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import UNREACHABLE, Reason, State
 
 
@@ -34,17 +33,14 @@ def _failures(plan: Plan) -> Iterator[Reason]:
                 yield service.reason
             elif rollout and condition.name in rollout.failures:
                 yield rollout.failures[condition.name]
-            elif rollout and _is_still_down(service, rollout):
+            elif _is_still_down(service):
                 yield Reason.SERVICE_UNHEALTHY
 
 
-def _is_still_down(service: ServiceCondition, rollout: RolloutStatus) -> bool:
-    """Return whether a service lacked tasks before its update, and has none on the new spec yet."""
-    if service.state != State.ROLLING or service.tasks is None:
-        return False
-    running, desired = service.tasks
-    was_down = any(change.record.unhealthy for change in rollout.changes)
-    return was_down and desired > 0 and running == 0
+def _is_still_down(service: ServiceCondition) -> bool:
+    """Return whether a service fails, although its status shows the update that may repair it."""
+    failures = (finding for finding in service.outranked if finding.state == State.DEGRADED)
+    return any(finding.reason == Reason.SERVICE_UNHEALTHY for finding in failures)
 
 
 def _highest_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:
