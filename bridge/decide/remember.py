@@ -8,7 +8,7 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, generations_of
 from bridge.decide.credentials.lifetimes import last_known_lives
-from bridge.decide.credentials.stage import lease_ends, vanished
+from bridge.decide.credentials.stage import vanished
 from bridge.decide.credentials.usable import with_generations
 from bridge.decide.resolve import Asked, resolved
 from bridge.decide.rollout.admission import FORGOTTEN_AFTER
@@ -76,7 +76,6 @@ def remember(
             if (confirmation := second_look_of(t, memory, world.vault))
         },
         vanished=vanished(context),
-        lease_ends=lease_ends(context),
         lives=last_known_lives(context),
         dates=memory.all_since(events, now),
         met=_undated_first_seen(context),

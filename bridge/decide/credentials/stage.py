@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.remembered import remembered_expiry
 from bridge.decide.decision import NOTHING, Decision
 from bridge.model.cycle.actions import Tend, TendGeneration, action_key, mint_key
 from bridge.model.reasons import Reason
@@ -278,13 +279,6 @@ def _is_replaced(version: SecretVersion, context: Context) -> bool:
     )
 
 
-def lease_ends(context: Context) -> dict[str, float]:
-    """Return each lease's expiry by the last answer of Vault that had it, by version id."""
-    views, before = context.vault.generations, context.memory.lease_ends
-    kept = {key: at for key, at in before.items() if key in context.swarm.mirror_by_id}
-    return kept | {key: v.lease.ends for key, v in views.items() if isinstance(v.lease, Life)}
-
-
 def has_expired(version: SecretVersion, context: Context) -> bool:
     """Return whether a missing lease had expired by then, as in an outage of Vault."""
     view = context.vault.generations.get(version.id)
@@ -294,7 +288,7 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
     elif view and isinstance(view.lease, Life):
         expiry = view.lease.ends
     else:
-        expiry = context.memory.lease_ends.get(version.id)
+        expiry = remembered_expiry(version, context.memory)
     first_missed = context.memory.vanished.get(version.id, context.now)
     return expiry is not None and expiry <= first_missed
 

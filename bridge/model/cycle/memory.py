@@ -157,7 +157,7 @@ class Memory:
         second_looks: Pending confirmations of something missing in Vault, by secret name.
         vanished: The start of the first lookup that did not find a generation's lease, by Docker
             secret id.
-        lease_ends: Each lease's expiry as of the last lookup that found it, by Docker secret id.
+        lease_ends: Expiries that a program supplies, by Docker secret id; see ``lives``.
         dates: The times of dated events on this process's clock, by ``(object id, original date)``.
             See ``since``.
         met: The times at which objects were first observed, by ``(object id, date)``. For a service
