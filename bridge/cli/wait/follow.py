@@ -43,10 +43,8 @@ def follow(
         except VaultUnreachable as error:
             verdicts = {("", ""): Verdict(Result.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
-        for key, verdict in verdicts.items():
-            is_new = key not in previous or previous[key].message != verdict.message
-            if is_new and verdict.is_imminent:
-                hurry_until = clock() + SHORT_FOR
+        if _has_new_imminent(verdicts, previous):
+            hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
         pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
@@ -71,6 +69,15 @@ def follow(
             show(f"Timed out after {duration_text(timeout)}")
             return verdicts
         sleep(min(pause, deadline - now))
+
+
+def _has_new_imminent(verdicts: Verdicts, previous: Verdicts) -> bool:
+    """Return whether a verdict has just appeared that another usually follows within moments."""
+    for key, verdict in verdicts.items():
+        is_new = key not in previous or previous[key].message != verdict.message
+        if is_new and verdict.is_imminent:
+            return True
+    return False
 
 
 def _is_progress(verdict: Verdict, lasted: float, *, is_last: bool) -> bool:
