@@ -23,6 +23,7 @@ from bridge.cli import (
     check,
     completion,
     config,
+    database,
     deploy,
     evidence,
     guard,
@@ -92,6 +93,7 @@ for _command in (
     notify.notify,
     render.render,
     config.config,
+    database.database,
     evidence.evidence,
     completion.completion,
 ):

@@ -122,6 +122,26 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Write the policy to Vault": "vault-bridge policy | vault policy write swarm-bridge -",
         "Show all commands that put policies and roles in place": "vault-bridge policy --commands",
     },
+    "database setup": {
+        "Print the script for PostgreSQL": (
+            "vault-bridge database setup --kind postgresql --database shop --user app"
+            " --address db.example.net > setup.sh"
+        ),
+        "Use the client in the database's container": (
+            "vault-bridge database setup --kind mariadb --database shop --user app --address db"
+            " --tls disable --client 'docker exec -i db mariadb' > setup.sh"
+        ),
+    },
+    "database leave": {
+        "Print the script for PostgreSQL": (
+            "vault-bridge database leave --kind postgresql --database shop"
+            " --address db.example.net > leave.sh"
+        ),
+        "Name the mount, if it is not found": (
+            "vault-bridge database leave --kind mysql --database shop --address db"
+            " --mount team/mysql > leave.sh"
+        ),
+    },
     "notify": {
         "Try every receiver once": "vault-bridge notify --test",
         "Do so in a script": "vault-bridge notify --test --json",

@@ -9,6 +9,7 @@ TASKS = {
         "init": "Write a first configuration and its Vault policy.",
         "config": "Show the configuration, or convert a Compose file.",
         "policy": "Print the Vault policy that the configuration needs.",
+        "database": "Print a script that moves a database in or out.",
         "check": "Check the configuration, Vault and the swarm.",
         "adopt": "Take over Docker secrets that were made by hand.",
         "notify": "Send a test message to each receiver.",

@@ -287,7 +287,7 @@ class Duration(click.Option):
 
 
 _PORTABLE = frozenset(
-    ("completion", "config", "evidence", "init", "list", "notify", "policy", "wait")
+    ("completion", "config", "database", "evidence", "init", "list", "notify", "policy", "wait")
 )
 """The commands that need only Vault or a file, and so also work on macOS."""
 

@@ -15,7 +15,16 @@ from bridge.errors import BridgeError
 
 NAMED = {"rollback", "retry", "rotate", "resync", "approve", "forget"}
 _ANY = click.Context(cli), cli.params[0]
-WITHOUT_CONFIGURATION = {"init", "config convert", "config schema", "completion", "list", "wait"}
+WITHOUT_CONFIGURATION = {
+    "init",
+    "config convert",
+    "config schema",
+    "completion",
+    "list",
+    "wait",
+    "database setup",
+    "database leave",
+}
 """Commands that read no configuration."""
 REQUIRED = {"guard": ["--listen=unix:///none/guard.sock", "--engine=unix:///none/engine.sock"]}
 COMMANDS = [

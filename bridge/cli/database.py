@@ -1,0 +1,111 @@
+"""The commands ``database setup`` and ``database leave``, which print scripts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Literal
+
+import click
+
+from bridge.cli.shared import Options, command, print_json
+
+_OPTIONS = (
+    click.option(
+        "--kind",
+        required=True,
+        type=click.Choice(("postgresql", "mariadb", "mysql", "mongodb")),
+        help="The kind of server.",
+    ),
+    click.option("--database", required=True, metavar="NAME", help="The application's database."),
+    click.option("--user", metavar="NAME", help="Its present user; `setup` requires it."),
+    click.option(
+        "--address", required=True, metavar="HOST[:PORT]", help="Where Vault reaches the server."
+    ),
+    click.option(
+        "--tls",
+        type=click.Choice(("verify-full", "require", "disable")),
+        default="verify-full",
+        show_default=True,
+        help="How Vault connects; `require` encrypts, but verifies nothing.",
+    ),
+    click.option(
+        "--ca",
+        metavar="FILE",
+        help="The server's private CA. For PostgreSQL, a path on Vault's machines.",
+    ),
+    click.option(
+        "--client",
+        metavar="COMMAND",
+        help="The client, logged in as an administrator, as in `docker exec -i db psql -U admin`.",
+    ),
+    click.option(
+        "--name",
+        metavar="NAME",
+        help="The role in Vault, and the prefix of new accounts; by default the database's name.",
+    ),
+    click.option(
+        "--mount",
+        metavar="PATH",
+        help="The engine in Vault; by default the one that has the connection, or `database`.",
+    ),
+)
+
+
+def _with_options(function: Callable[..., None]) -> Callable[..., None]:
+    for option in reversed(_OPTIONS):
+        function = option(function)
+    return function
+
+
+@click.group()
+def database() -> None:
+    """Print a script that lets Vault create a database's users, or one that ends that."""
+
+
+@command
+@_with_options
+@click.pass_obj
+def setup(options: Options, /, **given: Any) -> None:
+    """Print the script that lets Vault create the users of a database.
+
+    The command changes nothing, and needs no login. Review the script, and run it with `sh` as an
+    administrator of Vault and of the database. `sh FILE --dry-run` lists what would move and what
+    would stay behind.
+
+    The application keeps working throughout. The script proves a credential and its revocation,
+    and prints the entry for the configuration. Run it again after an error or a restore.
+    """
+    if given["user"] is None:
+        raise click.UsageError("--user is needed: name the application's present user")
+    _print_script("setup", options, given)
+
+
+@command
+@_with_options
+@click.pass_obj
+def leave(options: Options, /, **given: Any) -> None:
+    """Print the script that returns a database to a static user.
+
+    It accepts the options of `database setup`. `sh FILE` creates the user, and prints its password.
+    `sh FILE --remove-access` then removes Vault's access, but refuses while the role has leases.
+    """
+    _print_script("leave", options, given)
+
+
+def _print_script(
+    action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
+) -> None:
+    from bridge.setup.database_scripts.options import ScriptOptions
+    from bridge.setup.database_scripts.script import database_script
+
+    if given["name"] is None:
+        given["name"] = given["database"]
+    script = database_script(action, ScriptOptions(**given))
+    if options.as_json:
+        print_json({"script": script})
+    else:
+        click.echo(script, nl=False)
+
+
+database.add_command(setup)
+database.add_command(leave)

@@ -1,0 +1,116 @@
+"""The options of a database script, limited to values that are safe in every place of it."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from bridge.errors import BridgeError, Exit
+
+
+class BadOption(BridgeError):
+    """An option's value cannot be written into a script."""
+
+    exit_code = Exit.USAGE
+
+
+@dataclass(frozen=True, slots=True)
+class ServerKind:
+    """The facts about one kind of database server.
+
+    Attributes:
+        folders: The folders of its files; the first that has a file wins.
+        longest_user: The limit of a user's name, in characters.
+        system_databases: The server's own databases, whose owner would control the server.
+    """
+
+    folders: tuple[str, ...]
+    client: str
+    port: int
+    longest_user: int
+    system_databases: tuple[str, ...]
+
+
+_OF_MYSQL = ("mysql", "sys", "information_schema", "performance_schema")
+
+SERVER_KINDS = {
+    "postgresql": ServerKind(("postgresql",), "psql", 5432, 63, ("template0", "template1")),
+    "mariadb": ServerKind(("mariadb", "mysql"), "mariadb", 3306, 64, _OF_MYSQL),
+    "mysql": ServerKind(("mysql",), "mysql", 3306, 32, _OF_MYSQL),
+    "mongodb": ServerKind(("mongodb",), "mongosh", 27017, 64, ("admin", "config", "local")),
+}
+
+ADMIN_SUFFIX = "_vault_admin"
+
+# A name passes through the shell, SQL, JSON, a URL and Vault's templates, and Vault splits
+# statements at each semicolon, even between quotes. These characters are safe in quotes in all.
+_NAME = r"\w(?:[.-]?\w){0,62}"
+_USER = r"\w(?:[.@ -]?\w){0,62}"
+_NAME_RULE = "use letters, digits and `_`, with single `-` or `.` between them"
+_ADDRESS = r"(?:\w[\w.-]*|\[[0-9A-Fa-f:.]+\])(?::[1-9]\d{0,4})?"
+_HIGHEST_PORT = 65535
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ScriptOptions:
+    """The command's options. Raises ``BadOption``.
+
+    Attributes:
+        name: The name of the role and the connection in Vault, and the prefix of new accounts.
+        mount: None lets the script find the mount that has the connection.
+    """
+
+    kind: str
+    database: str
+    address: str
+    name: str
+    user: str | None = None
+    tls: str = "verify-full"
+    ca: str | None = None
+    client: str | None = None
+    mount: str | None = None
+
+    def __post_init__(self) -> None:
+        _require("--database", self.database, _NAME, _NAME_RULE)
+        _require("--name", self.name, _NAME, _NAME_RULE)
+        _require("--user", self.user, _USER, _NAME_RULE)
+        _require("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
+        _require("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
+        _require("--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`")
+        _require("--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII")
+        if self.port > _HIGHEST_PORT:
+            raise BadOption("--address has no valid port", hint=f"use 1 to {_HIGHEST_PORT}")
+        if self.ca and self.tls != "verify-full":
+            raise BadOption(f"--tls {self.tls} verifies nothing", hint="omit --tls or --ca")
+        if self.database.lower() in self.server.system_databases:
+            raise BadOption(
+                f"--database {self.database} is the server's own", hint="name the application's"
+            )
+        longest = self.server.longest_user - len(ADMIN_SUFFIX)
+        if len(self.name) > longest:
+            raise BadOption(
+                f"the user {self.name}{ADMIN_SUFFIX} would be too long for {self.kind}",
+                hint=f"give a --name of at most {longest} characters",
+            )
+
+    @property
+    def server(self) -> ServerKind:
+        """The facts about the server's kind."""
+        return SERVER_KINDS[self.kind]
+
+    @property
+    def port(self) -> int:
+        """The address's port, or else the usual one."""
+        written = re.search(r":(\d+)$", self.address)
+        return int(written[1]) if written else self.server.port
+
+    @property
+    def host(self) -> str:
+        """The address without its port; an IPv6 address keeps its brackets."""
+        return self.address.removesuffix(f":{self.port}")
+
+
+def _require(option: str, value: str | None, pattern: str, rule: str) -> None:
+    if value is not None and not re.fullmatch(pattern, value, re.ASCII):
+        # The value is not repeated, since an address or a client's command may hold a password.
+        raise BadOption(f"the value of {option} cannot be passed safely", hint=rule)
