@@ -126,12 +126,27 @@ $(MOTO)/.installed: requirements/moto.txt | $(STAMP)
 	@$(MOTO)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r $<
 	@touch $@
 
-# On both servers: only HashiCorp Vault has the LDAP and AWS engines built in.
-test-backends: needs-backends $(MOTO)/.installed ## Rotate under load on MariaDB, Redis, RabbitMQ, OpenLDAP, nginx, Java and a mock of AWS, which it installs
-	$(PYTEST) -m backends tests/backends
-	@$(MAKE) --no-print-directory test-vault ON_VAULT="-m backends tests/backends"
+MYSQL := build/mysql/bin/mysqld
+$(MYSQL):
+	@echo "Downloading MySQL ..."
+	@micromamba create --quiet --yes --prefix $(CURDIR)/build/mysql --channel conda-forge mysql-server mysql-client >/dev/null
 
-acceptance: needs-acceptance recipe-tools ## Run all tests in their long form
+# conda-forge lacks MongoDB's shell, which its makers publish on npm.
+MONGOSH := build/mongodb/bin/mongosh
+$(MONGOSH):
+	@echo "Downloading MongoDB, its tools and its shell ..."
+	@micromamba create --quiet --yes --prefix $(CURDIR)/build/mongodb --channel conda-forge mongodb mongo-tools nodejs=24 >/dev/null
+	@PATH="$(CURDIR)/$(@D):$$PATH" npm install --silent --global --prefix $(CURDIR)/build/mongodb --ignore-scripts --omit=optional mongosh@2.12.0
+
+# Without micromamba their tests are skipped, or fail with CI=true.
+DATABASES := $(if $(shell command -v micromamba),$(MYSQL) $(MONGOSH))
+
+# On both servers: only HashiCorp Vault has MongoDB's plugin and the LDAP and AWS engines built in.
+test-backends: needs-backends $(MOTO)/.installed $(DATABASES) ## Rotate under load on PostgreSQL, MariaDB, MySQL, MongoDB, Redis, RabbitMQ, OpenLDAP, nginx, Java and a mock of AWS, which it installs
+	$(PYTEST) -m backends tests/backends tests/databases
+	@$(MAKE) --no-print-directory test-vault ON_VAULT="-m backends tests/backends tests/databases"
+
+acceptance: needs-acceptance recipe-tools $(DATABASES) ## Run all tests in their long form
 	$(BIN)/python -m pytest -m alone
 	$(PYTEST) -m "not alone" --timeout 1800
 

@@ -59,6 +59,7 @@ delivery() {
 	servers
 	need git git
 	need jq jq
+	need shellcheck shellcheck
 	need faketime faketime
 	need ssh openssh-client
 	need /usr/sbin/sshd openssh-server

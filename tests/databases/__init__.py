@@ -1,0 +1,1 @@
+"""The scripts of ``database setup`` and ``database leave``, on real servers."""

@@ -1,0 +1,104 @@
+"""Definers and sessions on MySQL and MariaDB."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+import requests
+
+from tests.docs.pages import instead
+from tests.support.processes import eventually
+from tests.support.shops.mysql import run
+from tests.support.shops.shop import DATABASE
+
+pytestmark = pytest.mark.backends
+
+both = pytest.mark.parametrize("shop", ["mariadb", "mysql"], indirect=True)
+
+
+@both
+def test_only_definers_are_kept(shop, issue):
+    shop.script("setup")
+    before = shop.accounts()
+    for number in range(3):
+        login, revoke = issue()
+        shop.migrate(login, number)
+        revoke()
+        issue()[1]()
+        shop.serve(shop.first_login)
+        assert shop.accounts() - before == {login[0]}
+        assert not shop.accepts(login)
+
+
+@pytest.mark.parametrize(
+    ("shop", "setting"),
+    [("mariadb", "do 0"), ("mysql", "do 0"), ("mysql", "set global partial_revokes = on")],
+    indirect=["shop"],
+)
+def test_an_underscore_matches_no_other_database(shop, issue, setting):
+    neighbour = DATABASE.replace("_", "x")
+    shop.execute(setting, f"create database `{neighbour}`")
+    shop.script("setup")
+    with shop.connect(issue()[0]) as connection, pytest.raises(shop.error, match="denied"):
+        run(connection, f"use `{neighbour}`")
+
+
+@both
+@pytest.mark.parametrize("performance_schema", ["on", "off"])
+def test_a_routine_hides_no_session_and_exposes_none(shop, issue, performance_schema):
+    """Each user runs the other's routine, so the process list has their names crossed."""
+    shop.close()
+    shop.start_empty(shop.folder / "second", f"--performance-schema={performance_schema}")
+    shop.create_schema()
+    shop.script("setup")
+    (former_login, revoke), (login, _) = issue(), issue()
+    with (
+        shop.connect(former_login) as former,
+        shop.connect(login) as present,
+        ThreadPoolExecutor() as threads,
+    ):
+        with shop.connect(shop.first_login) as gate:
+            run(gate, "do get_lock('of_former', 0), get_lock('of_present', 0)")
+            for connection, name in ((former, "of_former"), (present, "of_present")):
+                run(connection, f"create procedure {name}() do get_lock('{name}', 600)")
+            hidden = threads.submit(run, former, "call of_present()")
+            innocent = threads.submit(run, present, "call of_former()")
+            waiting = "select id from information_schema.processlist where state = 'User lock'"
+            eventually(lambda: len(shop.execute(waiting)) == 2)
+            if performance_schema == "on":
+                revoke()
+            else:
+                with pytest.raises(requests.HTTPError):
+                    revoke()
+            assert not shop.accepts(former_login)
+        innocent.result()
+        hidden.exception()
+        revoke()
+        shop.request(present)
+        with pytest.raises(shop.error):
+            shop.request(former)
+
+
+@pytest.mark.parametrize("shop", ["mariadb"], indirect=True)
+@pytest.mark.parametrize(
+    ("password", "rights"), [("", "SELECT, INSERT, UPDATE, DELETE"), ("c4n4ry", "ALL")]
+)
+def test_the_recipe_of_release_0_4_0_is_adopted(shop, issue, password, rights):
+    recipe = (Path(__file__).parent / "release_0_4_0/mariadb.sh").read_text()
+    own = {"mariadb <<": f"{shop.client} <<", "db:3306": f"127.0.0.1:{shop.port}"}
+    own |= {"SELECT, INSERT, UPDATE, DELETE ON shop": rf"{rights} ON \`shop\`", "shop": DATABASE}
+    shop.sh(f"admin={password}\n{instead(recipe, own)}")
+    login, revoke = issue("mariadb")
+    if rights == "ALL":
+        shop.migrate(login, 1)
+    shop.script("leave")
+
+    assert ("NO PASSWORD" in shop.script("setup")) == (not password)
+    shop.execute("drop user vault")
+    shop.serve(login)
+    revoke()
+    assert not shop.accepts(login)
+    shop.serve(shop.first_login)
+    shop.migrate(issue("mariadb")[0], 2)

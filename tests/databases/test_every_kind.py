@@ -1,0 +1,107 @@
+"""The promises that the scripts keep on every kind of server."""
+
+from __future__ import annotations
+
+import re
+import shutil
+
+import pytest
+
+from tests.support.processes import free_port
+from tests.support.shops.shop import DATABASE
+
+pytestmark = pytest.mark.backends
+
+every_kind = pytest.mark.parametrize(
+    "shop", ["postgresql", "mariadb", "mysql", "mongodb"], indirect=True
+)
+_ROLE, _CONNECTION = f"database/roles/{DATABASE}", f"database/config/{DATABASE}"
+
+
+@every_kind
+def test_a_mistake_neither_locks_vault_out_nor_passes(shop, vault, issue):
+    nowhere = f"--address 127.0.0.1:{free_port()}"
+    accounts = shop.accounts()
+    shop.script("setup", code=3, options="--user mistyped")
+    shop.script("setup", "--dryrun", code=2)
+    assert shop.accounts() == accounts
+    assert "Done:\n  create the accounts" in shop.script("setup", code=3, options=nowhere)
+    shop.serve(shop.first_login)
+
+    shop.script("setup")
+    before = vault.get(_ROLE), vault.get(_CONNECTION)
+    shop.script("setup", code=3, options=nowhere)
+    shop.script("setup", "--new-address", code=3, options=nowhere)
+    shop.script("setup", code=3, options="--mount second")
+    shop.script("setup", code=3, options=f"--name {DATABASE} --database other")
+    shop.script("leave", "--remove-access", code=3)
+    assert (vault.get(_ROLE), vault.get(_CONNECTION)) == before
+    vault.put(f"database/reset/{DATABASE}")  # so that Vault logs in anew
+    shop.serve(issue()[0])
+
+    for path, change in (
+        (_ROLE, {"creation_statements": ["theirs"]}),
+        (_CONNECTION, {"username": "theirs", "verify_connection": False}),
+    ):
+        vault.put(path, **change)
+        theirs = vault.get(path)
+        for action in ("setup", "leave"):
+            assert path in shop.script(action, code=3)
+        assert vault.get(path) == theirs
+
+    for path in (_ROLE, _CONNECTION):
+        vault.call("DELETE", path)
+    assert "VAULT_ADDR" in shop.script("setup", code=3)
+
+
+@every_kind
+def test_no_password_is_in_arguments_files_or_output(shop):
+    """The programs' wrappers write their arguments to a file."""
+    wrappers = shop.folder / "wrappers"
+    wrappers.mkdir()
+    for program in ("vault", "sh", "sed", "awk", "grep"):
+        real = shutil.which(program, path=shop.environ["PATH"])
+        (wrappers / program).write_text(f'#!/bin/sh\necho "$*" >>~/arguments\nexec {real} "$@"\n')
+        (wrappers / program).chmod(0o755)
+    shop.environ["PATH"] = f"{wrappers}:{shop.environ['PATH']}"
+    shop.script("setup", ">output 2>&1")
+    assert re.fullmatch(r"Pw-\w{40}\n", shop.script("leave", "2>>output"))
+    assert "rotate-root" in (shop.folder / "arguments").read_text()
+    shop.sh("grep -rlE 'Pw-[0-9a-f]{40}' .", code=1)
+
+
+@every_kind
+def test_a_user_without_a_lease_is_named_with_its_remedy(shop, vault, issue):
+    """A dump with accounts brings such users back."""
+    shop.script("setup")
+    stray, _ = issue()
+    revocation = vault.get(_ROLE)["revocation_statements"]
+    vault.put(_ROLE, revocation_statements=["fails"])
+    vault.put("sys/leases/revoke-force/database")
+    vault.put(_ROLE, revocation_statements=revocation)
+    shop.sh("sleep 1")  # names have whole seconds
+    in_use, _ = issue()
+
+    remedy = re.search(r"WARNING.*\n.*\n((  .*\n)+)", shop.script("setup"))[1]
+    (shop.folder / "remedy.js").write_text(remedy)
+    shop.sh(f"{shop.client} {'--file' if shop.kind == 'mongodb' else '<'} remedy.js")
+    assert not shop.accepts(stray)
+    shop.serve(in_use)
+    assert "WARNING" not in shop.script("setup")
+
+
+@pytest.mark.parametrize(
+    ("shop", "revocation", "finding"),
+    [
+        ("postgresql", 'DROP ROLE "{{name}}"', "open session"),
+        ("mariadb", f"CALL `{DATABASE}_vault`.retire('{{{{name}}}}')", "open session"),
+        ("mysql", f"CALL `{DATABASE}_vault`.kill_sessions('{{{{name}}}}')", "still logs in"),
+        ("mongodb", '{"db": "admin"}', "open session"),
+    ],
+    indirect=["shop"],
+    ids=["postgresql", "mariadb", "mysql", "mongodb"],
+)
+def test_the_proof_fails_on_an_incomplete_revocation(shop, vault, revocation, finding):
+    shop.script("setup")
+    vault.put(_ROLE, revocation_statements=[revocation])
+    assert finding in shop.script("setup", code=3)

@@ -1,0 +1,115 @@
+"""Owners on PostgreSQL: what moves, what stays, and what a restore undoes."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from tests.support.shops.shop import DATABASE, USER
+
+pytestmark = [pytest.mark.backends, pytest.mark.parametrize("shop", ["postgresql"], indirect=True)]
+
+# Objects that rely on rights which only the present user has.
+_OF_OTHERS = f"""
+create table rates (id int); grant select on rates to "{USER}";
+create table zones (id int); create role readers role "{USER}"; grant select on zones to readers;
+set role "{USER}";
+create view local_rates as select rates.id from rates, zones;
+create view best_rates as select id from local_rates;
+create table tenants as select 1 as id;
+alter table tenants enable row level security, force row level security;
+create policy own on tenants to "{USER}" using (true);
+create view tenant as select id from tenants;
+create schema "{USER}" create table notes (id int);
+"""
+_USES_THEM = "select from best_rates, notes; select 1 / count(*) from tenant"
+
+_AFTER_EACH_STATEMENT = f"""
+create sequence probes;
+create function probe() returns event_trigger language plpgsql set search_path = public as $$ begin
+  perform nextval('probes');
+  set role "{USER}";
+  insert into orders default values;
+  perform total(), count(*) from offers;
+  reset role;
+end $$;
+create event trigger probe on ddl_command_end execute function probe();
+"""
+
+
+def test_the_application_works_after_every_statement(shop):
+    shop.execute(_AFTER_EACH_STATEMENT)
+    shop.script("setup", code=3, options="--ca absent")  # stops before the proof
+    assert shop.server.rows("select last_value > 15 from probes", database=DATABASE) == [(True,)]
+    assert "Would move:\n  nothing" in shop.script("setup", "--dry-run")
+
+
+def test_the_printed_remedies_complete_the_move(shop, issue):
+    shop.execute(_OF_OTHERS)
+    shop.environ["PGOPTIONS"] = "-c default_transaction_read_only=on"
+    foreseen = re.findall("remedy: (.*)", shop.script("setup", "--dry-run"))
+    del shop.environ["PGOPTIONS"]
+    remedies = re.findall("remedy: (.*)", shop.script("setup"))
+    assert remedies == foreseen
+    with shop.connect(shop.first_login) as connection:
+        connection.execute(_USES_THEM)
+
+    for remedy in remedies:
+        if remedy.startswith(("ALTER", "GRANT")) and "OWNER TO" not in remedy:
+            shop.execute(remedy)
+    staying = re.findall(r"  (\S+),? .*\n +remedy", shop.script("setup"))
+    assert staying == ["public.rates,", "public.zones,"]
+    with shop.connect(issue()[0]) as connection:
+        connection.execute(_USES_THEM)
+        connection.execute("alter extension citext update; create table public.bills ()")
+        assert connection.execute("show work_mem").fetchone() == ("8MB",)
+    with shop.connect(("reporter", shop.password)) as connection:
+        connection.execute("select from bills")
+
+
+@pytest.mark.parametrize("flags", ["--create --dbname postgres", f"--no-owner --dbname {DATABASE}"])
+def test_a_dump_from_before_the_move_is_repaired(shop, issue, flags):
+    shop.dump()
+    shop.script("setup")
+    login, revoke = issue()
+    shop.execute(f'revoke "{DATABASE}_owner" from "{USER}"')
+    shop.script("setup")
+    with pytest.raises(psycopg.errors.InsufficientPrivilege):
+        shop.serve(shop.first_login)  # it stays retired
+
+    shop.sh(f"dropdb --force {DATABASE}")
+    shop.script("setup", code=3)
+    if "--create" not in flags:
+        shop.sh(f"createdb {DATABASE}")
+    shop.sh(f"pg_restore {flags} dump")
+    with shop.long_report():
+        shop.script("setup", code=3)
+    shop.script("setup")
+    shop.migrate(login, 1)
+    shop.serve(login)
+    shop.report()
+    revoke()
+
+
+def test_a_client_whose_socket_takes_no_password(shop):
+    rules = "local all postgres trust\nlocal all all peer\nhostssl all all 127.0.0.1/32 md5\n"
+    (shop.server.folder / "data/pg_hba.conf").write_text(rules)
+    shop.execute("select pg_reload_conf()")
+    shop.client = f"env -i psql -U postgres -h {shop.server.sockets} -p {shop.port}"
+    shop.script("setup")
+
+
+@pytest.mark.parametrize("actions", [("setup", "leave"), ("leave",)])
+def test_the_setup_of_release_0_4_0_is_adopted(shop, vault, actions):
+    shop.sh((Path(__file__).parent / "release_0_4_0/postgresql.sh").read_text())
+    vault.put("database/roles/shop", default_ttl="200h")
+    role = vault.get("database/roles/shop")
+    options = "--database shop --user postgres"
+    for action in actions:
+        shop.script(action, options=options)
+    assert vault.get("database/roles/shop") == role
+    shop.script("leave", "--remove-access", options=options)
+    assert {name for name in shop.accounts() if "shop" in name} == {"shop_owner", "shop_static"}

@@ -1,0 +1,121 @@
+"""The shop on MySQL and on MariaDB."""
+
+from __future__ import annotations
+
+import ssl
+from contextlib import contextmanager
+
+import pymysql
+
+from tests.support.clients import HOST
+from tests.support.lab import ROOT
+from tests.support.processes import Server
+from tests.support.shops.shop import DATABASE, USER, Shop
+
+_VIEW = "create or replace view offers as select id, total() from prices"
+_TRIGGER = "create trigger recorded after insert on orders for each row insert into log values ()"
+_SCHEMA = (
+    *(f"create table {name} (id serial)" for name in ("orders", "prices", "log")),
+    "insert into prices values ()",
+    "create function total() returns int reads sql data return (select count(*) from prices)",
+    _VIEW,
+    _TRIGGER,
+)
+_UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+_UNVERIFIED.check_hostname = False
+_UNVERIFIED.verify_mode = ssl.CERT_NONE
+
+
+def run(connection, *statements):
+    """Execute statements, and return the rows of the last."""
+    with connection.cursor() as cursor:
+        for statement in statements:
+            cursor.execute(statement)
+        return cursor.fetchall()
+
+
+class MysqlShop(Shop):
+    kind = "mysql"
+    error = pymysql.MySQLError
+    program = f"{ROOT}/build/mysql/bin/mysqld"
+    client = f"{ROOT}/build/mysql/bin/mysql --defaults-file=client.cnf"
+    _dump = f"{ROOT}/build/mysql/bin/mysqldump --defaults-file=client.cnf --set-gtid-purged=off"
+    _initialize = program + " {} --initialize-insecure"
+
+    def start_empty(self, folder, *more):
+        folder.mkdir()
+        self._socket = str(folder / "socket")
+        common = ["--no-defaults", "--user=root", f"--datadir={folder}/data", f"--tmpdir={folder}"]
+        common += ["--skip-name-resolve", "--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"]
+        self.sh(self._initialize.format(" ".join(common)) + " >/dev/null")
+        options = [f"--bind-address={HOST}", f"--port={self.port}", f"--socket={self._socket}"]
+        options += [f"--ssl-cert={self.certificate}", f"--ssl-key={self.key}"]
+        options += ["--loose-mysqlx=off", "--log-bin-trust-function-creators", *more]
+        self._server = Server([self.program, *common, *options], folder / "log", self.environ)
+        self._server.wait_until((folder / "socket").exists)
+        with pymysql.connect(unix_socket=self._socket, user="root") as connection:
+            run(connection, f"alter user root@localhost identified by '{self.password}'")
+        (self.folder / "client.cnf").write_text(
+            f"[client]\nsocket={self._socket}\nuser=root\npassword={self.password}\n"
+        )
+        self.execute(f"create database `{DATABASE}`")
+
+    def close(self):
+        self._server.kill()
+
+    def execute(self, *statements):
+        login = {"user": "root", "password": self.password, "autocommit": True}
+        with pymysql.connect(unix_socket=self._socket, **login) as connection:
+            return run(connection, *statements)
+
+    def create_schema(self):
+        for user, rights in ((USER, "all"), ("reporter", "select, lock tables")):
+            self.execute(
+                f"create user '{user}' identified by '{self.password}'",
+                f"grant {rights} on `{DATABASE}`.* to '{user}'",
+            )
+        with self.connect(self.first_login) as connection:
+            run(connection, *_SCHEMA)
+
+    def connect(self, login):
+        address = {"host": HOST, "port": self.port, "database": DATABASE, "ssl": _UNVERIFIED}
+        return pymysql.connect(**address, user=login[0], password=login[1], autocommit=True)
+
+    def request(self, connection):
+        run(connection, "insert into orders values ()", "select * from offers")
+
+    def report(self):
+        with self.connect(("reporter", self.password)) as connection:
+            run(connection, "select * from offers")
+
+    def migrate(self, login, number):
+        with self.connect(login) as connection:
+            run(connection, f"alter table orders add extra{number} int", _VIEW)
+            run(connection, "drop trigger recorded", _TRIGGER)
+
+    @contextmanager
+    def long_report(self):
+        with self.connect(("reporter", self.password)) as connection:
+            run(connection, "lock tables prices read")
+            yield
+
+    def accounts(self):
+        return {name for (name,) in self.execute("select User from mysql.user")}
+
+    def dump(self):
+        self.sh(f"{self._dump} --routines --events {DATABASE} > dump")
+
+    def load_dump(self):
+        """A view cannot be loaded while its function lacks the definer. The page has this cure."""
+        load = f"{self.client} {DATABASE} < dump"
+        assert "ERROR 1449" in self.sh(load, code=1)
+        self.script("setup")
+        self.sh(load)
+
+
+class MariaDbShop(MysqlShop):
+    kind = "mariadb"
+    program = "/usr/sbin/mariadbd"
+    client = "mariadb --defaults-file=client.cnf"
+    _dump = "mariadb-dump --defaults-file=client.cnf"
+    _initialize = "mariadb-install-db {} --skip-test-db"
