@@ -2,19 +2,42 @@
 
 from __future__ import annotations
 
+import subprocess
+
 from bridge.errors import Exit
 from demo.narrator import ROTATION_TIMEOUT, Narrator
-from demo.scene import MOUNT, Scene
-from tests.support.database import Database
-from tests.support.lab import Lab
+from demo.scene import MOUNT, CannotRun, Scene
+from tests.support.lab import ROOT, Lab
 from tests.support.logins import HEALTH, LoginLoad
 from tests.support.processes import eventually
 
 SECRET = "shop_dsn"
 _SERVICE = "shop_orders"
-_ROLE = "app"
 _ROTATE_ON = "rotate/shop"
 _REPLICAS = 2
+
+
+class _Database:
+    """The shop's database, set up by the script that users run."""
+
+    name = "shop"
+
+    def __init__(self, scene: Scene) -> None:
+        self.server = server = scene.start_database()
+        options = ["--kind=postgresql", f"--database={self.name}", "--user=postgres"]
+        options += [f"--address={server.host}:{server.port}", "--tls=disable"]
+        command = scene.command("database", "setup", *options)
+        script = subprocess.check_output(command, cwd=ROOT, text=True)
+        result = subprocess.run(
+            ["sh"], input=script, env=scene.environ(), capture_output=True, text=True, check=False
+        )
+        if result.returncode:
+            raise CannotRun(f"the script of `database setup` failed: {result.stderr}")
+
+    def users(self) -> set[str]:
+        """Return the users that Vault has created."""
+        rows = self.server.rows("select rolname from pg_roles where rolname ~ '^v-'")
+        return {name for (name,) in rows}
 
 
 class DualValidity:
@@ -23,18 +46,16 @@ class DualValidity:
     def __init__(self, scene: Scene, narrator: Narrator) -> None:
         self._scene = scene
         self._narrator = narrator
-        postgres = scene.start_database()
-        self._database = Database(scene.vault, postgres, "shop")
-        self._database.role(_ROLE, default_ttl="240h", max_ttl="720h")
+        self._database = _Database(scene)
         lab = Lab(scene.folder, scene.engine, scene.vault)
         self._load = LoginLoad(
-            lab, postgres, self._database, _SERVICE, secret="", pause=0.1, create=False
+            lab, self._database.server, self._database, _SERVICE, secret="", pause=0.1, create=False
         )
 
     def entry(self) -> dict[str, object]:
         """Return the credential's entry in the bridge's configuration."""
         return {
-            "database": {"mount": self._database.mount, "role": _ROLE},
+            "database": {"mount": "database", "role": self._database.name},
             "format": "json",
             "alias": True,
             "lease": {"rotate_on": {"mount": MOUNT, "path": _ROTATE_ON}, "grace": "2s"},

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import signal
 import tempfile
 from collections.abc import Iterator
@@ -18,11 +17,11 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
 from tests.backends.scene import SECRET, Scene, Source, login_in, password_in
-from tests.docs.pages import bash, instead, script_of, sections, tools
+from tests.docs.pages import bash, instead, script_of, sections, tools, yaml_blocks
 from tests.support.backends import Backend, MariaDb, OpenLdap, RabbitMq, Redis
 from tests.support.clients import HOST, Client, accepts
 from tests.support.holders import Holders
-from tests.support.lab import Json
+from tests.support.lab import ROOT, Json
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.backends
@@ -44,6 +43,15 @@ class Recipe:
     server: type[Backend]
     replacements: dict[str, str]
     closes: bool = True
+
+    def commands_and_entry(self) -> tuple[str, str]:
+        """Return the recipe's text. MariaDB's is that of release 0.4.0, which must keep working."""
+        if self.server is MariaDb:
+            commands = (ROOT / "tests/databases/release_0_4_0/mariadb.sh").read_text()
+            entry = "database: {mount: mariadb, role: shop}\nprecheck: mysql://db:3306/shop"
+            return f"set -eu\n{commands}", entry
+        (entry,) = yaml_blocks(sections(PAGE)[self.title])
+        return script_of(PAGE, self.title), entry
 
 
 RECIPES = {
@@ -81,11 +89,11 @@ def followed(request, lab, require, run_directory) -> Iterator[Followed]:
         replacements = {old: new.format(server) for old, new in recipe.replacements.items()}
         vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
         environ = {"PATH": tools(lab.folder), "HOME": str(lab.folder), "admin": server.password}
-        (entry,) = re.findall(r"```yaml\n(.*?)```", sections(PAGE)[recipe.title], re.DOTALL)
+        commands, entry = recipe.commands_and_entry()
         for old, new in replacements.items():
             entry = entry.replace(old, new)
         try:
-            bash(instead(script_of(PAGE, recipe.title), replacements), lab.folder, environ | vault)
+            bash(instead(commands, replacements), lab.folder, environ | vault)
             yield Followed(recipe, server, {**yaml.safe_load(entry), "format": "json"})
         finally:
             lab.vault.put(f"sys/leases/revoke-force/{request.param}")

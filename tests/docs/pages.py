@@ -25,7 +25,23 @@ _FOR_A_TEST = {
     "{replicas": "{endpoint_mode: dnsrr, replicas",
     "{order: start-first": "{parallelism: 2, monitor: 1s, order: start-first",
     "grace: 30s": "grace: 1s",
+    "--user app --address db.example.net:5432": (
+        '--user "${APP_USER:-postgres}" --address "$PGHOST:$PGPORT" --tls disable'
+    ),
 }
+
+_DATABASE = "docs/how-to/rotate-database-credentials.md"
+_EDITS = {
+    (_DATABASE, "3. Configure the bridge"): (
+        "sed -i 's/# custody: {}/custody: {}/' /etc/vault-bridge/bridge.yaml\n"
+        "cat >> /etc/vault-bridge/bridge.yaml <<'YAML'\n<yaml>YAML\n"
+    ),
+    (_DATABASE, "5. Name the alias in the stack file"): (
+        "sed -i 's/secrets: \\[db_password/&, shop_dsn/' shop.yml\n"
+        "echo '  shop_dsn: {external: true}' >> shop.yml\n"
+    ),
+}
+"""Commands for the edits that a section leaves to an editor; ``<yaml>`` is its example."""
 
 _HEADING = re.compile(r"^## ", re.MULTILINE)
 
@@ -58,6 +74,10 @@ def script_of(page: Path | str, *titles: str) -> str:
         titles: The sections to include; by default all.
     """
     by_title = sections(str(page))
+    for title, section in by_title.items():
+        if edit := _EDITS.get((str(page), title)):
+            edit = edit.replace("<yaml>", "".join(yaml_blocks(section)))
+            by_title[title] = f"```sh\n{edit}```\n{section}"
     text = "\n".join(by_title[title] for title in titles or by_title)
     parts = ["set -u"]
     for block in _BLOCK.finditer(text):

@@ -1,4 +1,4 @@
-"""The SQL of the database page and of leaving, on databases that have objects and sessions."""
+"""The scripts of the database page and of leaving, on databases that have objects and sessions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.docs.pages import bash, blocks, instead, script_of, sections, steps, tools
+from tests.docs.pages import bash, for_a_test, instead, script_of, steps, tools
 from tests.support.postgres import Postgres
 
 pytestmark = pytest.mark.delivery
@@ -103,15 +103,11 @@ class Operator:
         self.execute(f"create user \"{name}\" {options} password '{self.password}'")
 
     def sh(self, script, code=0):
-        return bash(f"set -e; exec 2>&1\n{script}", self.folder, self.environ, code)
+        return bash(f"set -e; exec 2>&1\n{for_a_test(script)}", self.folder, self.environ, code)
 
-    def move_tables(self, owner, code=0):
-        script, _ = blocks(sections(_PAGE)[steps(_PAGE)[0]])
-        return self.sh(instead(script, {"old_user=postgres": f"old_user={owner}"}), code)
-
-    def move_in(self, database, owner):
-        names = {"shop": database, "old_user=postgres": f"old_user={owner}"}
-        assert "(0 rows)" in self.sh(instead(script_of(_PAGE, *steps(_PAGE)[:2]), names))
+    def move_in(self, database, owner, code=0):
+        self.environ["APP_USER"] = owner
+        return self.sh(instead(script_of(_PAGE, *steps(_PAGE)[:2]), {"shop": database}), code)
 
     def migrate_as_a_dynamic_user(self, database, migration):
         lease = self.vault.call("GET", f"database/creds/{database}")
@@ -168,12 +164,12 @@ def test_two_databases_move_in_and_one_leaves(operator, administrator, owner):
         assert operator.table_owners("blog") == {owner}
         taken = "select datname from pg_database where datdba = 'shop_owner'::regrole"
         assert operator.server.rows(taken) == [("shop",)]
-        definer = "postgres" if owner == "postgres" else "shop_owner"
+        definer = owner if owner == administrator else "shop_owner"  # it may need their rights
         assert shop.execute("select definer()").fetchone() == (definer,)
         operator.move_in("blog", owner)
         blog.execute(_REQUEST)
         shop.execute("create table late (id serial)")
-        operator.move_tables(owner)
+        operator.move_in("shop", owner)
 
     comments = "".join(f"comment on {name} is 'ours';" for name in _NEEDS_THE_OWNER)
     for database in ("shop", "blog"):
@@ -195,6 +191,8 @@ def _leave(operator):
     sql, _, _ = script_of(_LEAVE, static_user).partition("printf")
     password = operator.sh(f"{sql}\necho $password").split()[-1]
     operator.vault.get("database/creds/shop")
+    operator.sh(script_of(_LEAVE, remove_access), code=3)
+    operator.sh("vault lease revoke -sync -prefix database/creds/shop/")
     operator.sh(script_of(_LEAVE, remove_access))
     with operator.connect("shop_static", "shop", password) as session:
         session.execute(f"{_REQUEST} drop table bills; create table afterwards (id int)")
@@ -221,15 +219,16 @@ def test_a_move_that_cannot_finish_says_so_and_locks_nobody_out(operator):
     request = "insert into orders default values; insert into bills default values"
     with operator.connect("app", "shop") as session:
         session.execute("create table orders (id serial); create table bills (id serial)")
-        operator.move_tables("mistyped", code=3)
-        assert "(2 rows)" in operator.move_tables("app")
+        operator.move_in("shop", "mistyped", code=3)
+        assert "NOINHERIT" in operator.move_in("shop", "app", code=3)
         session.execute(request)
 
-        operator.execute("revoke shop_owner from app; alter role app inherit")
+        operator.execute("alter role app inherit")
         with session.transaction():
             session.execute("select from bills")
-            assert "lock timeout" in operator.move_tables("app", code=3)
+            assert "lock timeout" in operator.move_in("shop", "app", code=3)
         session.execute(request)
 
-        assert "(0 rows)" in operator.move_tables("app")
+        operator.move_in("shop", "app")
+        assert operator.table_owners("shop") == {"shop_owner"}
         session.execute(request)

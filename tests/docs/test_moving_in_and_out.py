@@ -44,7 +44,7 @@ docker service create --detach --no-resolve-image --name customer --network shop
 
 
 class DjangoSite(Site):
-    """The README's installation, with an application that logs in as the first superuser."""
+    """The README's installation, with an application that logs in as the administrator."""
 
     def hurry(self):
         """Run one bridge with few health checks, which compete with the shop for processors."""
@@ -53,11 +53,17 @@ class DjangoSite(Site):
         self.manager.edit("bridge.yml", "timeout: 30s", "timeout: 300s")
         self.manager.edit("bridge.yml", "replicas: 2", "replicas: 1")
 
+    def log_in_as_a_master(self):
+        """A managed database has such a user in place of a superuser."""
+        password = self.manager.environ["PGPASSWORD"]
+        self.postgres.execute(f"create user shop_master createrole createdb password '{password}'")
+        self.manager.environ |= {"PGUSER": "shop_master", "APP_USER": "shop_master"}
+
     def start_shop(self):
         import_django(self.swarm, "shop:local", Path(__file__).with_name("django_shop"))
         relay = Relay(self.nodes.namespace("m1"), PrivateSwarm.ADDRESS, self.postgres.port)
         self.exit_stack.callback(relay.close)
-        self.postgres.execute("create database shop")
+        self.sh("createdb shop")
         (self.manager.home / "shop.yml").write_text(for_a_test(_STACK))
         dsn = "postgresql://$PGUSER:$PGPASSWORD@db:5432/shop"
         self.run(f"printf %s {dsn} | docker secret create former_dsn -")
@@ -98,25 +104,28 @@ class DjangoSite(Site):
         return [token for token in tokens if token["data"].get("role") == "swarm-bridge"]
 
 
-@pytest.fixture
-def site(run_directory, clean, filtered):
+@pytest.fixture(params=["superuser", "master"])
+def site(request, run_directory, clean, filtered):
     with ExitStack() as exit_stack:
         site = DjangoSite(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         site.init()
         site.sh("vault-bridge deploy --yes")
+        if request.param == "master":
+            site.log_in_as_a_master()
         site.start_shop()
         yield site
 
 
 def test_no_request_fails(site):
     log = site.postgres.folder / "log"
-    log_start = len(log.read_text())
     former_roles = site.roles()
-    assert site.serving_user() == "postgres"
+    assert site.serving_user() == site.manager.environ["PGUSER"]
 
     *prepare, switch, rotate = steps(DATABASE)
-    site.run(script_of(DATABASE, *prepare))
-    assert site.serving_user() == "postgres"
+    log_start = len(log.read_text())
+    output = site.run(script_of(DATABASE, *prepare))
+    proof_user = re.search(r"(v-\S+) logs in", output)[1]
+    assert site.serving_user() == site.manager.environ["PGUSER"]
     assert "may be away for 112h before shop_dsn" in site.sh("vault-bridge check")
 
     site.run(script_of(DATABASE, switch))
@@ -143,5 +152,6 @@ def test_no_request_fails(site):
     assert set(site.postgres.rows(owners, "public", database="shop")) == {("shop_owner",)}
     # The pool would hide a refused login from the requests, by trying again.
     refusals = r".*(?:authentication failed|not permitted to log in|permission denied).*"
-    assert re.findall(refusals, log.read_text()[log_start:]) == []
+    (refusal,) = re.findall(refusals, log.read_text()[log_start:])
+    assert proof_user in refusal  # the script tries the credential that it has revoked
     print(f"{len(site.answers())} requests")

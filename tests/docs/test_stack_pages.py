@@ -291,7 +291,10 @@ class Site:
         stack["secrets"] |= yaml.safe_load(yaml_blocks(sections(DATABASE)[title])[1])["secrets"]
         file.write_text(yaml.safe_dump(stack))
         self.sh(deploy)
-        self.follow(DATABASE, steps(DATABASE)[-1])
+        self.sh(
+            "request=$(vault kv put -field=version secret/rotate/shop why=audit)\n"
+            'vault-bridge wait secret/rotate/shop --version "$request" --until unused'
+        )
         login = self.file("pg_user"), self.file("pg_password")
         assert not self.postgres.can_login(*login, database="shop")
 

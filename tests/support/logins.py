@@ -10,10 +10,9 @@ import json
 import sys
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from tests.support import application
-from tests.support.database import Database
 from tests.support.lab import Lab
 from tests.support.postgres import Postgres
 from tests.support.processes import PATIENCE, eventually
@@ -66,6 +65,12 @@ class Totals:
     other: int
 
 
+class Named(Protocol):
+    """A database, of which the load needs only the name."""
+
+    name: str
+
+
 class LoginLoad:
     """A service whose tasks log in repeatedly with the credential that they started with.
 
@@ -87,7 +92,7 @@ class LoginLoad:
         self,
         lab: Lab,
         postgres: Postgres,
-        database: Database,
+        database: Named,
         service: str,
         *,
         secret: str,
