@@ -89,6 +89,7 @@ def test_the_recipe_of_release_0_4_0_is_adopted(shop, issue, password, rights):
     recipe = (Path(__file__).parent / "release_0_4_0/mariadb.sh").read_text()
     own = {"mariadb <<": f"{shop.client} <<", "db:3306": f"127.0.0.1:{shop.port}"}
     own |= {"SELECT, INSERT, UPDATE, DELETE ON shop": rf"{rights} ON \`shop\`", "shop": DATABASE}
+    shop.execute("set global require_secure_transport = off")
     shop.sh(f"admin={password}\n{instead(recipe, own)}")
     login, revoke = issue("mariadb")
     if rights == "ALL":

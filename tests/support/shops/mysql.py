@@ -50,6 +50,7 @@ class MysqlShop(Shop):
         self.sh(self._initialize.format(" ".join(common)) + " >/dev/null")
         options = [f"--bind-address={HOST}", f"--port={self.port}", f"--socket={self._socket}"]
         options += [f"--ssl-cert={self.certificate}", f"--ssl-key={self.key}"]
+        options += ["--require-secure-transport"]
         options += ["--loose-mysqlx=off", "--log-bin-trust-function-creators", *more]
         self._server = Server([self.program, *common, *options], folder / "log", self.environ)
         self._server.wait_until((folder / "socket").exists)

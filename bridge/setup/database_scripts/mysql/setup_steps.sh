@@ -2,7 +2,9 @@ plugin=mysql-database-plugin
 scheme=mysql
 query=''
 case $tls in verify-full) tls=true ;; require) tls=skip-verify ;; *) tls=false ;; esac
-url="{{username}}:{{password}}@tcp(@address@)/?tls=$tls"
+url="{{username}}:{{password}}@tcp(@address@)/"
+# tls_ca switches verified TLS on by itself, and OpenBao ignores it beside this parameter.
+[ -n "$ca" ] || url="$url?tls=$tls"
 ca_field=${ca:+tls_ca=@$ca}
 refused_login='Access denied'
 
