@@ -118,16 +118,17 @@ def read_paths(
     """
     path_by_name = {secret.name: path_of(secret) for secret in desired.secrets}
     paths = dict.fromkeys(filter(None, map(path_by_name.get, secrets)))
-    deadline = clock() + LONGEST_READ
+    began = clock()
     documents: dict[Source, KvDocument] = {}
     message = None
     for path in paths:
-        if clock() > deadline:
-            return FreshPaths(documents, message or "there are too many paths; name the secret")
+        if clock() > began + LONGEST_READ:
+            message = message or "there are too many paths; name the secret"
+            break
         try:
             documents[path] = read(path)
         except VaultError as error:
             message = shortened(error.message, _MAX_ERROR)
             if isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere:
                 break
-    return FreshPaths(documents, message)
+    return FreshPaths(documents, message, began)

@@ -211,7 +211,8 @@ class Operator:
 
         request = self._request(Do.ROLLBACK, why)
         if is_unchecked:
-            request = replace(request, written_until=exact_timestamp(self._clock()))
+            now = fresh.began or self._clock()  # a server's clock is closer to Vault's
+            request = replace(request, written_until=exact_timestamp(now))
         elif unmirrored:
             request = replace(request, written_until=unmirrored[0].created)
         try:
@@ -572,7 +573,10 @@ def _unchecked_rollback_line(name: str, request: OperatorRequest, fresh: FreshPa
     )
     if request.target_if_newer:
         stay = f"vault-bridge rollback {name} --to {request.target_if_newer}"
-        line += f" If you meant to undo only such a write, run `{stay}`."
+        line += (
+            f" If the bridge finds one in time, services stay on {request.target_if_newer}."
+            f" To be sure of that, run `{stay}`."
+        )
     return line
 
 

@@ -1,6 +1,7 @@
 """Each command and each request from Vault, crossed with what no poll has seen yet."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -205,6 +206,26 @@ def test_the_next_bridge_corrects_a_rollback_that_missed_a_write(after, done):
     stack.ask("rollback", None)
     stack.restart()
     stack.cycle_with_trouble(after, done, Crash())
+    stack.finish()
+    assert stack.delivered == {"p2"}
+
+
+def test_a_deleted_write_does_not_overrule_the_announced_target():
+    stack = Resting()
+    stack.unread("deleted write")
+    stack.ask("rollback", None)
+    stack.finish()
+    assert stack.values == {"p1"}
+
+
+def test_a_slow_clock_of_the_operator_lets_no_write_in_after_a_seal():
+    stack = Resting()
+    stack.unread("sealed")
+    read = partial(read_by_leader, stack)
+    operator = Operator(
+        stack.swarm, stack.desired, clock=lambda: stack.clock() - 60, read_vault=read
+    )
+    operator.rollback("db", 2, "")
     stack.finish()
     assert stack.delivered == {"p2"}
 

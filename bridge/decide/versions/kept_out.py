@@ -70,11 +70,14 @@ def _follows(write: Identity, other: Identity) -> bool:
 
 
 def corrected_rollback(
-    request: OperatorRequest, versions: Sequence[SecretVersion], document: Document | Unreadable
+    request: OperatorRequest, versions: Sequence[SecretVersion], missed: Sequence[Identity]
 ) -> OperatorRequest | None:
     """Return a rollback with another target, if its command missed a write; else None.
 
     That happens if the command ran while no bridge did, as before `sync`.
+
+    Args:
+        missed: The writes that are about to be mirrored, or are superseded by one that is.
     """
     by_name = {version.docker_name: version for version in versions}
     known = by_name.get(request.newest_known or "")
@@ -82,7 +85,7 @@ def corrected_rollback(
     if known is None or target is None:
         return None
     writes = [version.identity for version in versions if version.order > known.order]
-    writes += unmirrored_writes(document, versions)
+    writes += missed
     if not any(write != known.identity and request.keeps_out(write) for write in writes):
         return None
     return replace(

@@ -19,7 +19,7 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
-from bridge.decide.versions.kept_out import corrected_rollback, rollback_reason
+from bridge.decide.versions.kept_out import corrected_rollback, rollback_reason, unmirrored_writes
 from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import Command, Step, Steps
@@ -84,7 +84,10 @@ def _carry_out(target: Target, context: Context) -> Chain:
     if tree and request.do == Do.FORGET:
         return _lapse_of_forget(name, request, tree, context)
     document = context.vault.at(target.secret.source)
-    if corrected := corrected_rollback(request, target.mirrors, document):
+    # A version that is deleted or refused may be days old, and no reason to overrule the command.
+    is_unusable = target.hold is not None and not target.hold.waits
+    missed = [] if is_unusable else unmirrored_writes(document, target.mirrors)
+    if corrected := corrected_rollback(request, target.mirrors, missed):
         why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
         label = f"{WISH}{name}"
         put, drop = {label: corrected.write()}, {label: request.written}

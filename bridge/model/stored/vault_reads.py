@@ -25,10 +25,12 @@ class FreshPaths:
 
     Attributes:
         error: Why a requested path is absent from ``documents``.
+        began: When the read began, in seconds since the epoch by the leader's clock; 0 if none did.
     """
 
     documents: Mapping[Source, KvDocument] = field(default_factory=dict)
     error: str | None = None
+    began: float = field(default=0.0, compare=False)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -53,6 +55,7 @@ class VaultRead:
             documents = self.answer.documents.items()
             raw["paths"] = {source_label(path): _write_document(each) for path, each in documents}
             raw["error"] = self.answer.error
+            raw["began"] = self.answer.began
         return json.dumps(raw)
 
     @classmethod
@@ -64,7 +67,7 @@ class VaultRead:
             if "paths" in raw:
                 paths = raw["paths"].items()
                 documents = {read_source(path): _read_document(each) for path, each in paths}
-                answer = FreshPaths(documents, raw["error"])
+                answer = FreshPaths(documents, raw["error"], float(raw["began"]))
             secrets = tuple(map(str, raw["secrets"]))
             return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
         except NOT_UNDERSTOOD:
