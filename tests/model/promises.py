@@ -13,7 +13,8 @@ from bridge.model.reasons import State
 from bridge.model.text.times import moment
 from bridge.model.versions.labels import GOOD, ROLL, TROUBLE, WOKEN
 from bridge.model.versions.names import state_config_name
-from tests.model.bench import LONGEST_PAUSE, Bench
+from tests.model.bench import LONGEST_PAUSE
+from tests.model.crash_loops import CrashLoops
 from tests.model.runs import step
 from tests.support.fakes import Json
 from tests.support.fakes.cluster import ended
@@ -34,7 +35,7 @@ class Update:
     history: frozenset[str]
 
 
-class Promises(Bench):
+class Promises(CrashLoops):
     """A bridge whose writes to the swarm are checked.
 
     Attributes:
