@@ -55,8 +55,10 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
     if rollout.bindings[version.secret].target.proven_before(version, service.id):
         return True
     # A service that was taken over while it was at 0 can return to its hand-made secret.
-    record = version.open_record(service.id)
-    former_ids = record.before_ids if record else ()
+    former_ids: set[str] = set()
+    for change in rollout.status.changes:
+        if change.secret == version.secret:
+            former_ids |= change.baseline_ids
     return any(swarm.exists(each) and each not in swarm.mirror_by_id for each in former_ids)
 
 
@@ -65,7 +67,7 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if version.good or version.is_quarantined_for(service.id) or service.torn:
         return False
     changes = rollout.status.changes
-    if not all(change.record.untried for change in changes):
+    if not all(change.was_deferred for change in changes):
         return False  # an update, also of another secret, gets its verdict first
     if changes and (rollout.verdict_pending or service.exits):
         return False  # it was scaled up, and the rollout step judges it in this cycle

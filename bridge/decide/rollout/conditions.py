@@ -109,9 +109,8 @@ def report_still_down(rollout: ServiceRollout) -> None:
         # The update may have begun between two crashes, when all tasks were up.
         crashes = rollout.history.ended(CRASHES, after=moment(change.record.at) - RECOVERED)
         old_crashes = sum(change.version.id not in task.secret_ids for task in crashes)
-        if has_old_task and old_crashes <= 1:
-            continue  # that task serves meanwhile
-        if change.record.unhealthy or old_crashes:
+        has_recovered = has_old_task and old_crashes == 1
+        if change.record.unhealthy or (old_crashes and not has_recovered):
             reason, message = (
                 Reason.SERVICE_UNHEALTHY,
                 "it failed before this update, and is not up yet",

@@ -74,7 +74,7 @@ def own_steps(
     cases = []
     if subject.alarm and subject.alarm.cause == Reason.UNMAPPED:
         cases.append(OwnSteps(Reason.UNMAPPED, "", subject.alarm.steps))
-    lifting = dict(_lifting_steps(subject))
+    lifting = dict(_lifting_steps(subject)) if subject.holds else {}
     for hold in (*subject.holds, *subject.notices):
         steps = lifting.get((hold.reason, hold.service)) or hold.steps
         if steps:

@@ -21,7 +21,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(kw_only=True, slots=True)
 class Findings:
     """The findings on one secret.
 

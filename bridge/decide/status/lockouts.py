@@ -36,10 +36,10 @@ def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | Non
     if not rollout.status.lacks_tasks:
         return None
     # Its tasks may have crashed, so that neither they nor the updated spec show the loss.
-    record = binding.current.open_record(rollout.service.id)
-    if record is None or record.untried:
+    change = next((c for c in rollout.status.changes if c.secret == secret), None)
+    if change is None or change.was_deferred:
         return None  # the former credential of a service at 0 is revoked without harm
-    dead_ids = record.before_ids & _dead_ids(binding, rollout)
+    dead_ids = change.baseline_ids & _dead_ids(binding, rollout)
     return next((version for version in binding.target.own if version.id in dead_ids), None)
 
 

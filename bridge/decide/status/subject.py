@@ -1,4 +1,7 @@
-"""The results of a cycle's steps, sorted by the secret that they concern."""
+"""The results of a cycle's steps, sorted by the secret that they concern.
+
+Nothing changes these records. They are not frozen only because each cycle builds thousands.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class User:
     """A service that has a secret, or asks for it.
 
@@ -39,7 +42,7 @@ class User:
     dead_credential: SecretVersion | None = field(default=None, kw_only=True)
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(kw_only=True, slots=True)
 class Subject:
     """One row of the status: a secret, or a name that gives none.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
@@ -39,12 +39,14 @@ _NOTHING_FOUND = StatusFinding(
 _BY_RANK = attrgetter("rank")
 
 
-def leading(findings: Iterable[StatusFinding]) -> StatusFinding:
+def leading(findings: Sequence[StatusFinding]) -> StatusFinding:
     """Return the finding that a status shows; ``UpToDate`` if there is none."""
-    return min(findings, key=_BY_RANK, default=_NOTHING_FOUND)
+    return min(findings, key=_BY_RANK) if findings else _NOTHING_FOUND
 
 
-def outranked(findings: Iterable[StatusFinding], shown: StatusFinding) -> list[StatusFinding]:
+def outranked(findings: Sequence[StatusFinding], shown: StatusFinding) -> list[StatusFinding]:
     """Return the findings other than the one shown that have a message, in the table's order."""
+    if not findings:
+        return []  # as for most secrets and services, in each cycle
     others = [finding for finding in findings if finding is not shown and finding.message]
     return sorted(others, key=_BY_RANK)

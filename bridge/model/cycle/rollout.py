@@ -47,6 +47,16 @@ class SecretChange:
         """The secret's name."""
         return self.version.secret
 
+    @property
+    def baseline_ids(self) -> frozenset[str]:
+        """The ids of the Docker secrets that a rollback would put back."""
+        return self.record.before_ids
+
+    @property
+    def was_deferred(self) -> bool:
+        """Whether the service got the version at 0, so that scaling up has started its tasks."""
+        return self.record.untried
+
     def is_intact(self, service: Service) -> bool:
         """Return whether the task template, apart from secrets, still matches the record."""
         return self.record.frame in ("", service.frame)
