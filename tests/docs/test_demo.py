@@ -10,6 +10,7 @@ import pytest
 from rich.console import Console
 
 from demo import scene
+from tests.support.engines import engine_of
 from tests.support.images import debian_for_the_demo, docker
 from tests.support.lab import ROOT
 from tests.support.processes import Server
@@ -91,7 +92,9 @@ def test_tasks_that_do_not_start_are_named_with_their_states(tmp_path, swarm, va
 
 @pytest.mark.acceptance
 def test_demo_in_docker_leaves_the_engine_as_it_was(run_directory):
-    with closing(PrivateSwarm(run_directory / "laptop")) as engine:
+    # Engine 20.10 starts no privileged container on a machine that lacks any one capability.
+    newer = engine_of("trixie", ROOT / ".engines")
+    with closing(PrivateSwarm(run_directory / "laptop", newer)) as engine:
         docker(engine, "swarm", "leave", "--force")
         offline = "ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels"
         docker(engine, "import", "--change", offline, str(debian_for_the_demo()), "debian:12")
