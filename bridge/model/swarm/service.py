@@ -250,8 +250,9 @@ class Service:
     def _references_by_hand(self) -> Mapping[str, tuple[Reference, ...]]:
         grouped: dict[str, tuple[Reference, ...]] = {}
         for reference in self.references:
+            alone = (reference,)  # most names have one reference, and share this tuple
             for name in names_by_hand(reference.secret_name):
-                grouped[name] = (*grouped.get(name, ()), reference)
+                grouped[name] = grouped.get(name, ()) + alone
         return grouped
 
     @cached_property
