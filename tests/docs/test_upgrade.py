@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 from contextlib import ExitStack, closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -26,11 +27,11 @@ PREVIOUS = "7691b012"
 
 _SECRET = """\
   shop_db:
-    database: {{mount: {mount}, role: shop}}
+    database: {mount: database, role: shop}
     format: json
     alias: true
-    lease: {{grace: 2s}}
-    services: {{shop_worker: {{kind: worker}}}}
+    lease: {grace: 2s}
+    services: {shop_worker: {kind: worker}}
 """
 
 
@@ -40,7 +41,7 @@ def _image_in(commands: str) -> str:
 
 
 def _install_previous_release(site: Site) -> None:
-    """Follow that release's README, with a dynamic credential as a further secret."""
+    """Follow that release's README, and set up a database by its manual."""
     release = site.folder / "release"
     release.mkdir()
     archive = subprocess.check_output(["git", "archive", PREVIOUS, "bridge", "README.md"], cwd=ROOT)
@@ -54,13 +55,16 @@ def _install_previous_release(site: Site) -> None:
     site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
     site.hurry()
 
-    site.database.role("shop")
-    secret = _SECRET.format(mount=site.database.mount)
-    site.manager.edit("bridge.yaml", "  db_password:\n", f"{secret}  db_password:\n")
+    site.sh((ROOT / "tests/databases/release_0_4_0/postgresql.sh").read_text())
+    site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRET}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
     site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
     site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
     eventually(lambda: "shop_db" in site.swarm.secret_names())
+
+
+def _users(site: Site) -> set[tuple[str]]:
+    return set(site.postgres.rows("select rolname from pg_roles where rolname ~ '^v-'"))
 
 
 class Shop:
@@ -105,9 +109,9 @@ class Shop:
         self.keep_logging_in()
 
     def rotate(self) -> None:
-        (former,) = self.site.database.users()
+        (former,) = _users(self.site)
         self.site.sh("vault-bridge rotate shop_db --wait=ended")
-        eventually(lambda: former not in self.site.database.users())
+        eventually(lambda: former not in _users(self.site))
         self.deploy()
 
     def tasks(self) -> dict[str, str]:
@@ -128,18 +132,18 @@ def _running_images(site: Site) -> set[str]:
     return set(docker(site.swarm, "inspect", "--format", "{{.Image}}", *containers).split())
 
 
-def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, postgres):
+def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
     _, newest, *_ = sections("CHANGELOG.md").values()
     (steps,) = blocks(newest)
     with ExitStack() as exit_stack:
-        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, postgres)
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
         _install_previous_release(site)
-        load = LoginLoad(lab, postgres, site.database, "shop", secret="", create=False)
+        load = LoginLoad(lab, clean, SimpleNamespace(name="shop"), "shop", secret="", create=False)
         shop = Shop(site, load)
         shop.deploy()
         shop.rotate()
-        tasks, users = shop.tasks(), site.database.users()
+        tasks, users = shop.tasks(), _users(site)
         configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
 
         import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
@@ -151,7 +155,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         # The new release takes the credential over as it is.
         site.sh("vault-bridge check; vault-bridge sync; vault-bridge status")
         shop.keep_logging_in()
-        assert (shop.tasks(), site.database.users()) == (tasks, users)
+        assert (shop.tasks(), _users(site)) == (tasks, users)
 
         shop.rotate()
         print(load.totals())
