@@ -31,6 +31,15 @@ def test_only_definers_are_kept(shop, issue):
         assert shop.accounts() - before == {login[0]}
         assert not shop.accepts(login)
 
+    (user, _), revoke = issue()
+    shop.execute(
+        "create database second",
+        f"grant all on second.* to '{DATABASE}_vault_admin', '{user}'",
+        f"create definer = '{user}' view second.one as select 1",
+    )
+    revoke()
+    assert user in shop.accounts()
+
 
 @pytest.mark.parametrize(
     ("shop", "setting"),

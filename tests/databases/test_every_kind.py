@@ -65,7 +65,11 @@ def test_no_password_is_in_arguments_files_or_output(shop):
         (wrappers / program).chmod(0o755)
     shop.environ["PATH"] = f"{wrappers}:{shop.environ['PATH']}"
     shop.script("setup", ">output 2>&1")
-    assert re.fullmatch(r"Pw-\w{40}\n", shop.script("leave", "2>>output"))
+    if shop.kind == "postgresql":
+        shop.environ["PGOPTIONS"] = "-c log_statement=all"
+    password = shop.script("leave", "2>>output").strip()
+    assert re.fullmatch(r"Pw-\w{40}", password)
+    shop.serve((f"{DATABASE}_static", password))
     assert "rotate-root" in (shop.folder / "arguments").read_text()
     shop.sh("grep -rlE 'Pw-[0-9a-f]{40}' .", code=1)
 
@@ -105,3 +109,14 @@ def test_the_proof_fails_on_an_incomplete_revocation(shop, vault, revocation, fi
     shop.script("setup")
     vault.put(_ROLE, revocation_statements=[revocation])
     assert finding in shop.script("setup", code=3)
+
+
+@every_kind
+def test_a_password_that_the_server_refuses_is_replaced(shop, vault):
+    """A dump with accounts has an older password than Vault."""
+    shop.script("setup")
+    accounts = shop.accounts()
+    vault.put(_CONNECTION, password="another", verify_connection=False)
+    shop.script("setup")
+    assert shop.accounts() == accounts
+    assert vault.call("LIST", "database/config")["data"]["keys"] == [DATABASE]

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from contextlib import closing
 from pathlib import Path
 
 import psycopg
 import pytest
 
+from tests.support.processes import free_port
 from tests.support.shops.shop import DATABASE, USER
 
 pytestmark = [pytest.mark.backends, pytest.mark.parametrize("shop", ["postgresql"], indirect=True)]
@@ -110,6 +112,26 @@ def test_the_setup_of_release_0_4_0_is_adopted(shop, vault, actions):
     options = "--database shop --user postgres"
     for action in actions:
         shop.script(action, options=options)
-    assert vault.get("database/roles/shop") == role
+    adopted = vault.get("database/roles/shop")
+    assert ("COMMIT" in adopted.pop("revocation_statements")[0]) == ("setup" in actions)
+    del role["revocation_statements"]
+    assert adopted == role
     shop.script("leave", "--remove-access", options=options)
     assert {name for name in shop.accounts() if "shop" in name} == {"shop_owner", "shop_static"}
+
+
+def test_a_client_on_the_former_server_does_not_lock_vault_out(shop, vault, issue):
+    shop.script("setup")
+    with closing(shop.server) as former:
+        shop.port = free_port()
+        shop.start_empty(shop.folder / "second")
+        shop.environ |= former.environ()
+        shop.script("setup", "--new-address", code=3, options="--mount database2")
+        vault.put(f"database/reset/{DATABASE}")
+        issue()[1]()
+        assert not former.rows("select from pg_roles where rolname ~ '^probe'")
+
+
+def test_row_security_that_spares_the_owner_is_listed(shop):
+    shop.execute("alter table orders enable row level security")
+    assert "public.orders FORCE ROW LEVEL SECURITY" in shop.script("setup", "--dry-run")

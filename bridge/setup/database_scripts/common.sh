@@ -8,6 +8,11 @@ mount='@mount@'
 client_command=@client@
 
 client() { sh -c "$client_command"' "$@"' client "$@"; }
+# Without a terminal, a client reads a password from stdin, which also passes `docker exec -i`.
+client_without_terminal() {
+  set -- sh -c "$client_command"' "$@"' client "$@"
+  if command -v setsid >/dev/null; then setsid "$@"; else perl -MPOSIX -e 'setsid; exec @ARGV' "$@"; fi
+}
 command -v vault >/dev/null || ! command -v bao >/dev/null || vault() { bao "$@"; }
 
 refuse() { printf '%s\n' "$@" >&2; exit 3; }

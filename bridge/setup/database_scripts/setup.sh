@@ -29,47 +29,71 @@ refuse_a_second_vault() {
     "Correct VAULT_ADDR or VAULT_NAMESPACE. If this is a copy, or that Vault is gone, add --new-address."
 }
 
-write_connection() {
+# Vault stores a connection only after it has logged in with it. A new password cures only a refused
+# login, so any other error ends the script.
+write_connection() {  # write_connection NAME USER FIELD...
+  path=$mount/config/$1 account=$2
+  shift 2
   [ -z "$ca_field" ] || set -- "$@" "$ca_field"
+  printf %s "$password" | vault write "$path" "plugin_name=$plugin" "connection_url=$url" \
+    "username=$account" "$@" >/dev/null 2>"$work/error" && return
+  grep -Eq "$refused_login" "$work/error" || refuse "$(cat "$work/error")" \
+    "Vault cannot log in as $account at @address@: check --address, --tls, --ca and the server's rules."
+  return 1
+}
+
+vault_logs_in() {
   [ -n "$details" ] || set -- "$@" "allowed_roles=$name"
   # The time in a user's name finds its lease. MySQL allows 32 characters.
   contains "$details" username_template: ||
     set -- "$@" 'username_template=v-{{.RoleName | truncate 8}}-{{random 10}}-{{unix_time}}'
-  vault write "$mount/config/$name" "plugin_name=$plugin" "connection_url=$url" \
-    'username=@admin@' "$@" >/dev/null
+  write_connection "$name" '@admin@' "$@"
 }
 
-# Vault stores a connection only after it has logged in with it.
-vault_logs_in() {
-  [ "$present_admin" = '@admin@' ] || return 1
-  write_connection 2>"$work/error" && return
-  # A new password cures only a refused login. After any other error it would lock Vault out.
-  grep -Eq "$refused_login" "$work/error" || refuse "$(cat "$work/error")" "$unreachable"
-  return 1
+# If the client reached another server than Vault does, a new password would lock Vault out there.
+# So Vault first logs in with an account that the client has just created.
+prove_one_server() {
+  make_password
+  probe=probe-$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
+  create_probe
+  is_one_server=true
+  (write_connection "$probe" "$probe" password=-) || is_one_server=false
+  drop_probe
+  "$is_one_server" || refuse "Vault cannot log in with an account that the client has created." \
+    "Point the client at the server of @address@. @admin@ keeps its password."
+  vault delete "$mount/config/$probe" >/dev/null
+}
+
+store_a_working_login() {
+  if [ "$present_admin" = '@admin@' ] && vault_logs_in; then return; fi  # the stored password
+  if vault_logs_in password=-; then return; fi  # the account was created in this run
+  prove_one_server
+  make_password
+  set_admin_password
+  vault_logs_in password=- || refuse "$(cat "$work/error")"
 }
 
 connect_vault() {
-  unreachable="Vault cannot log in at @address@: check --address, --tls and --ca."
   [ -n "$mount_type" ] || vault secrets enable "-path=$mount" database >/dev/null
   case $present_url in "$url&"*) url=$present_url ;; esac  # keep parameters that were added
-  if ! vault_logs_in; then
-    make_password
-    set_admin_password
-    printf %s "$password" | write_connection password=- || refuse "$unreachable"
-  fi
+  store_a_working_login
   vault write -f "$mount/rotate-root/$name" >/dev/null
 }
 
+# An existing role keeps its lifetimes and added statements; the proof tests it.
 write_role() {
   if [ -z "$role_connection" ]; then
     set -- default_ttl=168h max_ttl=720h
-  elif ! is_outdated_role; then
-    return 0  # it keeps its lifetimes and added statements; the proof tests it
+    fields='creation_statements revocation_statements'
+  else
+    fields=$(outdated_fields)
+    [ -n "$fields" ] || return 0
   fi
-  creation_statements | sed '/^ *--/d; /^\/\//d' >"$work/creation"
-  revocation_statements | sed '/^ *--/d; /^\/\//d' >"$work/revocation"
-  vault write "$mount/roles/$name" "db_name=$name" "creation_statements=@$work/creation" \
-    "revocation_statements=@$work/revocation" "$@" >/dev/null
+  for field in $fields; do
+    "$field" | sed '/^ *--/d; /^\/\//d' >"$work/$field"
+    set -- "$@" "$field=@$work/$field"
+  done
+  vault write "$mount/roles/$name" "db_name=$name" "$@" >/dev/null
 }
 
 # --- the proof ---

@@ -50,7 +50,9 @@ list_stays() { stays_statements | javascript; }
 create_accounts() { with_password accounts_statements | javascript; }
 move_objects() { :; }  # collections and views have no owner
 set_admin_password() { with_password echo 'admin.changeUserPassword("@admin@", password);' | javascript; }
-is_outdated_role() { false; }
+create_probe() { with_password echo "admin.createUser({user: '$probe', pwd: password, roles: []});" | javascript; }
+drop_probe() { echo "admin.dropUser('$probe');" | javascript; }
+outdated_fields() { :; }  # no release had a recipe
 prepare_read() { :; }  # the session chooses its collection
 
 session() {

@@ -11,6 +11,7 @@ GRANT SELECT, INSERT, DELETE, EXECUTE ON `@tools@`.* TO '@admin@'@'%';
 -- The revoked accounts that are kept, locked, because they define something.
 CREATE TABLE IF NOT EXISTS retired (name VARBINARY(128) PRIMARY KEY);
 
+-- Vault sees the definers in every database on which it can grant rights.
 CREATE OR REPLACE SQL SECURITY INVOKER VIEW definers AS
 @include definers.sql@
 ;

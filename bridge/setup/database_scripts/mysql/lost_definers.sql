@@ -9,6 +9,6 @@ SELECT DISTINCT CONCAT(
 FROM (SELECT account, SUBSTRING_INDEX(account, '@', 1) AS name,
   CONCAT(QUOTE(SUBSTRING_INDEX(account, '@', 1)), '@', QUOTE(SUBSTRING_INDEX(account, '@', -1))) AS quoted FROM (
 @include definers.sql@
-) AS definers) AS accounts
+) AS definers WHERE home = '@database@') AS accounts
 WHERE (name = '@user@' OR account LIKE 'v-%@\%')
   AND account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user);

@@ -68,6 +68,9 @@ restore_definers() {
 move_objects() { step "recreate lost definers as locked accounts" restore_definers; }
 
 set_admin_password() { set_password 'ALTER USER' '@admin@'; }
+create_probe() { set_password 'CREATE USER' "$probe"; }
+drop_probe() { echo "DROP USER '$probe'@'%'" | sql; }
+outdated_fields() { ! is_outdated_role || echo creation_statements revocation_statements; }
 
 prepare_read() {
   # A table that is in use may be locked.
@@ -79,20 +82,11 @@ prepare_read() {
   [ -z "$table" ] || read_query="SELECT 1 FROM \`$table\` LIMIT 1"
 }
 
-# Without a terminal, the client reads a password from stdin, which also passes `docker exec -i`.
-without_terminal() {
-  if command -v setsid >/dev/null; then
-    setsid "$@"
-  else
-    perl -MPOSIX -e 'setsid; exec @ARGV' "$@"
-  fi
-}
-
 session() {
   set -- "--execute=SELECT ''; SELECT 'proof:in'; SET lock_wait_timeout = 10; $read_query;
     SELECT 'proof:read'; DO SLEEP($1); $read_query; SELECT 'proof:usable'"
   [ "$route" = client ] || set -- "$@" --protocol=tcp '--host=@host@' --port=@port@
-  printf '%s\n' "$password" | without_terminal sh -c "$client_command"' "$@"' client \
+  printf '%s\n' "$password" | client_without_terminal \
     --batch --unbuffered --skip-column-names --skip-force --skip-reconnect --connect-timeout=10 \
     "--user=$login" --password '--database=@database@' "$@"
 }

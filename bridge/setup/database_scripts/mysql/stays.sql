@@ -5,7 +5,7 @@ SELECT CONCAT(object, ', with the definer ', account, ' => ',
     'that account is missing: create it with ACCOUNT LOCK, and grant it its rights'))
 FROM (
 @include definers.sql@
-) AS definers WHERE account NOT LIKE 'v-%' ORDER BY 1;
+) AS definers WHERE home = '@database@' AND account NOT LIKE 'v-%' ORDER BY 1;
 
 SELECT CONCAT('the rights of @user@ on ', target,
   ' => if the application needs them, grant them to @admin@ WITH GRANT OPTION, and in the creation_statements')

@@ -5,5 +5,12 @@ STATEMENTS
 }
 
 find_user() { echo "SELECT rolname FROM pg_roles WHERE rolname = '$1'" | sql; }
-create_static_user() { with_password static_statements | sql; }
+
+# \password sends only a hash, so the server's log never has this lasting password.
+create_static_user() {
+  static_statements | sql
+  printf '%s\n' "$password" "$password" | client_without_terminal --no-psqlrc '--dbname=@database@' \
+    '--command=\password "@static@"' >"$work/error" 2>&1 || refuse "$(cat "$work/error")"
+}
+
 drop_admin() { echo 'DROP ROLE IF EXISTS "@admin@"' | sql; }

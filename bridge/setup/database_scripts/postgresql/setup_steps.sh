@@ -91,7 +91,16 @@ change_owners() {
 move_objects() { step "give the objects to @owner@" change_owners; }
 
 set_admin_password() { with_password echo "ALTER ROLE \"@admin@\" PASSWORD :'password';" | sql; }
-is_outdated_role() { false; }
+create_probe() { with_password echo "CREATE USER \"$probe\" PASSWORD :'password' IN ROLE \"@owner@\";" | sql; }
+drop_probe() { echo "DROP ROLE \"$probe\"" | sql; }
+
+# The revocation of release 0.4.0 let a pool reconnect before its end. It is replaced unless edited.
+outdated_fields() {
+  statements=$(vault read -field=revocation_statements "$mount/roles/$name") || exit 1
+  former=$(revocation_statements | sed '/^ *--/d; s/"@owner@"/@owner@/' | tr -d ' \n' |
+    sed 's/ENDIF;END..;COMMIT;.*THEN//')
+  [ "$(printf %s "$statements" | tr -d ' \n')" != "[$former]" ] || echo revocation_statements
+}
 
 prepare_read() {
   read_query=$(sql <<'SQL'

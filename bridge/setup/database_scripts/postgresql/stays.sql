@@ -21,6 +21,10 @@
     format('if the application owns it, also run the script with --user %s', relowner::regrole)
   FROM :tables WHERE relowner NOT IN (:old, :owner)
 
+  UNION SELECT format('row security on %s: Vault''s users act as its owner, and see all rows', oid::regclass),
+    format('ALTER TABLE %s FORCE ROW LEVEL SECURITY; -- if policies must limit the application', oid::regclass)
+  FROM :tables WHERE relowner IN (:old, :owner) AND relrowsecurity AND NOT relforcerowsecurity
+
   UNION SELECT format('default privileges: %s on new %s for %s', privilege_type, objects, receiver),
     format('ALTER DEFAULT PRIVILEGES FOR ROLE "@owner@"%s GRANT %s ON %s TO %s;',
       ' IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace, privilege_type, objects, receiver)
