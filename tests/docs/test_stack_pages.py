@@ -321,6 +321,7 @@ class Site:
         assert self.file("db_password") == "third"
 
     def deploy_bad_files(self):
+        self.sh("cp $VAULT_CACERT /etc/vault-bridge/ca.pem")  # only the containers lack it
         before = self.swarm.service("bridge_bridge")["Version"]
         for file, old, new, code, message in (
             ("bridge.yaml", "field: key}", "feld: key}", 2, "feld"),
