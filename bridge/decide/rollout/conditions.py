@@ -83,15 +83,15 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
         return  # a task that never started blocks the rollout instead
     if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
         return  # a verdict says more, and `wait` ends with the first failure that it sees
-    if not rollout.status.lacks_tasks:
+    names = [name for name in _changed_last(rollout) if outlook_of(rollout, name) != Outlook.STUCK]
+    if names and not rollout.status.lacks_tasks:
         recovered_at = loop.latest.seen + RECOVERED
         if recovered_at <= now:
             return
         rollout.wake.append(recovered_at)
-    for name in _changed_last(rollout):
-        if outlook_of(rollout, name) != Outlook.STUCK:
-            reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
-            rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
+    reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
+    for name in names:
+        rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 
 def report_still_down(rollout: ServiceRollout) -> None:
