@@ -107,6 +107,9 @@ def test_a_user_without_a_lease_is_named_with_its_remedy(shop, vault, issue):
 )
 def test_the_proof_fails_on_an_incomplete_revocation(shop, vault, revocation, finding):
     shop.script("setup")
+    if shop.kind == "mongodb":  # only with this right does Vault's mistake go unnoticed
+        grant = f'db.getSiblingDB("admin").grantRolesToUser("{DATABASE}_vault_admin", ["root"])'
+        shop.sh(f"echo '{grant}' | {shop.client} --file /dev/stdin")
     vault.put(_ROLE, revocation_statements=[revocation])
     assert finding in shop.script("setup", code=3)
 

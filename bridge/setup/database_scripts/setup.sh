@@ -36,7 +36,7 @@ write_connection() {  # write_connection NAME USER FIELD...
   shift 2
   [ -z "$ca_field" ] || set -- "$@" "$ca_field"
   printf %s "$password" | vault write "$path" "plugin_name=$plugin" "connection_url=$url" \
-    "username=$account" "$@" >/dev/null 2>"$work/error" && return
+    "username=$account" verify_connection=true "$@" >/dev/null 2>"$work/error" && return
   grep -Eq "$refused_login" "$work/error" || refuse "$(cat "$work/error")" \
     "Vault cannot log in as $account at @address@: check --address, --tls, --ca and the server's rules."
   return 1
