@@ -193,11 +193,8 @@ class VaultReader:
         if self.requests is None or command.name not in FIELDS:
             return None
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
-        if (
-            command.name == "approve"
-            and Trait.WRITTEN in traits_of(condition.kind)
-            and not command.for_all
-        ):
+        is_numbered = bool(condition.kind) and Trait.WRITTEN in traits_of(condition.kind)
+        if command.name == "approve" and is_numbered and not command.for_all:
             # A later version, which nobody has seen, is not approved with it.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
         name = "" if command.for_all else condition.name
