@@ -49,6 +49,7 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/test_first_tasks.py",
         "decide/test_several_files.py",
         "decide/test_untried_files.py",
+        "decide/test_written_together.py",
         "decide/versions/test_content_age.py",
         "operate/test_from_vault.py",
         "report/test_reused_projection.py",
