@@ -273,6 +273,9 @@ RETIRED = {
     "decide.versions.content_change": {"how_it_comes": "released.remedies"},
     "model.stored.requests": {"way_to_resume": "released.remedies"},
     "setup.advice": {"pinned_by": "released.remedies"},
+    "operate.from_vault": {"in_request_terms": "released.remedies"},
+    "decide.services.unstarted": {"reason_of": "released.remedies"},
+    "decide.rollout.rollback": {"undo_advice": "released.remedies"},
     "report.remedies": {
         "Remedies": "released.remedies",
         "read_page": "released.remedies",

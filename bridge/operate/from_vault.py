@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
@@ -27,19 +26,6 @@ from bridge.model.versions.source import Source
 from bridge.operate.fresh_read import read_paths
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
-
-_COMMAND = re.compile(r"`vault-bridge (approve|pause|resume|retry)(?: ([^\s`]+))?`")
-_FLAG = re.compile(r"`--(all-waves|outside-windows)`")
-
-
-def in_request_terms(text: str) -> str:
-    """Rewrite the commands and flags that a text advises as the fields of a request.
-
-    It stays for other programs. It would also rewrite a quoted reason, so replies use ``Spelling``.
-    """
-    text = _COMMAND.sub(lambda m: f"`command={m[1]}" + (f" secret={m[2]}`" if m[2] else "`"), text)
-    text = _FLAG.sub(lambda m: f"`{m[1].replace('-', '_')}=true`", text)
-    return text.replace("--reason", "`reason`")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

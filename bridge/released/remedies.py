@@ -6,6 +6,9 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from bridge.decide.rollout.rollback import undo_steps
+from bridge.decide.services.unstarted import block_reason, steps_for_error
+from bridge.decide.versions.target import Target
 from bridge.model.advice.spelling import Spelling
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.advice.words import in_words
@@ -13,11 +16,13 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import Pause
-from bridge.model.swarm.service import STACK
+from bridge.model.swarm.service import STACK, Service
 from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.setup.advice import Json
 
+_COMMAND = re.compile(r"`vault-bridge (approve|pause|resume|retry)(?: ([^\s`]+))?`")
+_FLAG = re.compile(r"`--(all-waves|outside-windows)`")
 _ROW = re.compile(r"^\| `(\w+)` \| .+ \| (.+) \|$", re.MULTILINE)
 _LINK = re.compile(r"\[([^\]]+)\]\((?:\.\./)?([^)#]+)[^)]*\)")
 _FOR_KINDS = re.compile(r"((?:`[a-z.]+`(?:, )?)+): ")
@@ -88,3 +93,26 @@ def pinned_by(service: Json, names: frozenset[str]) -> tuple[str, tuple[str, ...
     container = spec["TaskTemplate"].get("ContainerSpec") or {}
     referenced = (ref["SecretName"] for ref in container.get("Secrets") or ())
     return stack, tuple(name for name in referenced if name in names)
+
+
+def in_request_terms(text: str) -> str:
+    """Rewrite the commands and flags that a text advises as the fields of a request.
+
+    It stays for other programs. It would also rewrite a quoted reason, so replies use ``Spelling``.
+    """
+    text = _COMMAND.sub(lambda m: f"`command={m[1]}" + (f" secret={m[2]}`" if m[2] else "`"), text)
+    text = _FLAG.sub(lambda m: f"`{m[1].replace('-', '_')}=true`", text)
+    return text.replace("--reason", "`reason`")
+
+
+def reason_of(service: Service, error: str) -> tuple[Reason, str]:
+    """Return the reason and the remedy for the error of a task that did not start."""
+    reason = block_reason(error)
+    return reason, in_words(
+        steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name
+    )
+
+
+def undo_advice(target: Target, service_id: str) -> str:
+    """Return ``undo_steps`` in words; empty if there was no rollback."""
+    return in_words(undo_steps(target, service_id), target.secret.name)

@@ -20,7 +20,6 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, return_by_name
-from bridge.model.advice.words import in_words
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import OF, By, versions_in
 from bridge.model.stored.secret_version import SecretVersion
@@ -334,8 +333,3 @@ def undo_steps(target: Target, service_id: str) -> Steps:
                 Step("give it another version", Command("rollback", to="N")),
             )
     return ()
-
-
-def undo_advice(target: Target, service_id: str) -> str:
-    """Return ``undo_steps`` in words; empty if there was no rollback."""
-    return in_words(undo_steps(target, service_id), target.secret.name)

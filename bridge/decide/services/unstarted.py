@@ -22,8 +22,7 @@ from bridge.model.advice.step import (
     Step,
     Steps,
 )
-from bridge.model.advice.table import RETRY_AT_ONCE, USUAL_STEPS
-from bridge.model.advice.words import in_words
+from bridge.model.advice.table import RETRY_AT_ONCE
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import UNAVAILABLE
@@ -148,14 +147,6 @@ def block_reason(error: str) -> Reason:
     if _NO_IMAGE.search(error) and not error.startswith(START_FAILED):
         return Reason.IMAGE_MISSING
     return Reason.CANNOT_START
-
-
-def reason_of(service: Service, error: str) -> tuple[Reason, str]:
-    """Return the reason and the remedy for the error of a task that did not start."""
-    reason = block_reason(error)
-    return reason, in_words(
-        steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name
-    )
 
 
 def steps_for_block(service: Service, versions: Iterable[SecretVersion], message: str) -> Steps:
