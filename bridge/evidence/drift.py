@@ -24,7 +24,7 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import known_moment, moment
+from bridge.model.text.times import known_moment, moment, timestamp
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
 
@@ -79,20 +79,23 @@ class DriftRecorder:
         last = known_moment(since)
         if former:
             for move in _moves_between(former, view, self._author.instance, self._own_rolls):
-                yield self._body(move, view, away=False)
+                yield self._body(move, view, former.as_of, away=False)
         elif last is not None:
             for move in _moves_while_away(view, self._author.instance, last):
                 if (move.service.update_started or move.service.written) > last:
-                    yield self._body(move, view, away=True)
+                    yield self._body(move, view, last, away=True)
                 elif move.to:  # it began before that record, and converged later
                     self._moving[move.service.id, move.secret] = move.to.id
 
-    def _body(self, move: _Move, view: SwarmView, *, away: bool) -> Body:
+    def _body(self, move: _Move, view: SwarmView, unseen_since: float, *, away: bool) -> Body:
         service, to, left = move.service, move.to, move.left
         versions = view.mirrors_of(self._author.instance, move.secret)
         in_use = (m for m in versions if m.id in view.services_by_secret or m == left)
         newest = next(in_use, to or left)
         unused = _is_unused(versions, view)
+        # A long cycle, or a time without a leader, delays the record but not the overlap.
+        started = service.update_started or 0.0
+        began = timestamp(started) if to and unseen_since < started < self._clock() else None
         if to and _runs_other_version(service, to, view):
             self._moving[service.id, move.secret] = to.id
         return self._author.body(
@@ -110,6 +113,7 @@ class DriftRecorder:
             docker_secret=to.docker_name if to else "",
             asked_by=BY_OTHERS,
             unused=unused,
+            began=began,
             tasks=tasks_of(service.name, versions, view) if to else None,
         )
 

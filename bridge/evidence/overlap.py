@@ -16,6 +16,7 @@ from bridge.evidence.chain import Record
 from bridge.evidence.reader import moment_of, task_rows
 from bridge.evidence.validity import Validities
 from bridge.model.reporting.events import Event
+from bridge.model.text.times import known_moment
 from bridge.model.versions.overlap import Step, Window, windows
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
@@ -85,7 +86,9 @@ def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iter
             # A crash has lost the record of the update, so the overlap shows only now.
             yield Step(at, (used | before) - invalid, rotation)
         before = used
-        yield Step(at, used - invalid, rotation, version if isinstance(version, int) else None)
+        rolled_out = version if isinstance(version, int) else None
+        began = known_moment(str(record.get("began", "")))
+        yield Step(at, used - invalid, rotation, rolled_out, began)
 
 
 def _initial_versions(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:

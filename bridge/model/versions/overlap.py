@@ -8,12 +8,17 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The versions that are live after an event, and the one that the event rolls out, if any."""
+    """The versions that are live after an event, and the one that the event rolls out, if any.
+
+    Attributes:
+        began: When the event happened, if that was before it was recorded.
+    """
 
     at: float
     versions: frozenset[int]
     rotation: str = ""
     rolled_out: int | None = None
+    began: float | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -44,7 +49,7 @@ def windows(steps: Iterable[Step]) -> Iterator[Window]:
                 yield replace(window, end=step.at)
                 window, versions = None, set()
             versions |= step.versions
-            window = window or Window(rotation=step.rotation, begin=step.at)
+            window = window or Window(rotation=step.rotation, begin=step.began or step.at)
         elif window:
             yield replace(window, end=step.at, left=frozenset(versions - step.versions))
             window, versions = None, set()

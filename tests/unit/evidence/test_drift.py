@@ -209,3 +209,13 @@ def test_after_downtime_services_are_compared_with_the_last_rollouts() -> None:
     assert story.messages() == ["no task of api has another version any more"]
     well = replace(ON_2[0], written=NOW - 10)
     assert _Story(_view(well, labels=rolled), since=NOW - 20).records == []
+
+
+@pytest.mark.parametrize(("started", "begin"), [(5, 5), (-60, 20), (90, 20)])
+def test_an_overlap_begins_with_the_deploy_that_a_long_cycle_has_missed(started, begin):
+    """An update from before the previous view, or from the future, is not that deploy's."""
+    story = _Story(_view(), _view(*ON_2))
+    story.now = NOW + 20
+    deployed = replace(service_of("api", "db_v1"), update_started=NOW + started)
+    story.observe(_view(deployed, ON_2[1]))
+    assert story.window().begin == NOW + begin
