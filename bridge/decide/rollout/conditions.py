@@ -76,7 +76,10 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     up may have no rollback target. Nor does a command know the deaths that the leader has watched.
     """
     service, now = rollout.service, rollout.context.now
-    if not rollout.observed.crashing or service.torn or service.reruns:
+    if service.torn or service.reruns:
+        return
+    if not rollout.observed.crashing:
+        _report_suspected_loop(rollout)
         return
     loop = rollout.history.failure_loop(now)
     if loop is None or loop.latest.refused:
@@ -91,6 +94,18 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
         rollout.wake.append(recovered_at)
     reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
     for name in names:
+        rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
+
+
+def _report_suspected_loop(rollout: ServiceRollout) -> None:
+    if rollout.status.changes:
+        return  # the verdict on its rollout says more
+    loop = rollout.history.suspected_loop(rollout.context.now)
+    if loop is None:
+        return
+    rollout.wake.append(loop.expires_at)
+    reason, message = Reason.SERVICE_UNHEALTHY, "a task has crashed soon after Swarm started it"
+    for name in _changed_last(rollout):
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 

@@ -211,6 +211,21 @@ class TaskHistory:
         # A loop lasts until its last failure but one is too old to count.
         return FailureLoop(latest, max(failures[-2].seen for failures in loops) + LATELY)
 
+    def suspected_loop(self, now: float) -> FailureLoop | None:
+        """Return a loop that a task history of 2 hides; it may be reported, but proves nothing.
+
+        Such a slot shows one crash, of a young task that no change of the service has started.
+        """
+        for slot in self.slots:
+            if slot.outcomes != (TaskOutcome.CRASHED, None):
+                continue
+            crashed = slot.tasks[0]
+            expires_at = crashed.created + RECOVERED
+            is_restart = crashed.created > self.service.written + _CREATED_WITHIN
+            if is_restart and now < expires_at and not self._explains_its_slot(crashed, now):
+                return FailureLoop(crashed, expires_at)
+        return None
+
     def is_coming_back(self) -> bool:
         """Return whether a missing task is on its way, as after a rollback.
 
