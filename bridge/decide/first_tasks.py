@@ -25,6 +25,12 @@ from bridge.model.swarm.service import MOVING
 from bridge.model.swarm.task_history import CRASHES, EXITS, TaskOutcome
 from bridge.model.text.times import moment, timestamp
 
+START_OF_DATABASE = 30.0
+"""Seconds after a scale-up in which crashes are reported, but cause no rollback.
+
+The rotation may be hours old, and its former password revoked: a rollback would keep it down.
+"""
+
 
 def first_task_marks(
     target: Target, rollouts: Sequence[ServiceRollout], context: Context
@@ -120,9 +126,10 @@ def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> s
     observed = rollout.observed
     if not rollout.history.keeps_crashing(version.id, 0.0, rollout.context.now):
         return None
-    if observed.crashing or rollout.history.has_run_out():
+    late_crashes = rollout.history.ended(CRASHES, after=rollout.service.written + START_OF_DATABASE)
+    if (observed.crashing and any(late_crashes)) or rollout.history.has_run_out():
         return f"its first tasks on it fail{observed.progress.words}"
-    return None  # one crash, and Swarm makes another attempt
+    return None  # Swarm makes another attempt
 
 
 def _keeps_stopping(rollout: ServiceRollout, version: SecretVersion) -> bool:
