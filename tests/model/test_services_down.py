@@ -9,6 +9,7 @@ from bridge.decide.advice import next_steps
 from bridge.model.advice.step import Command, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State
+from bridge.model.swarm.service import LATELY
 from bridge.report.status.exits import exit_code
 from tests.model.test_leased import at_rest
 from tests.model.test_model import Model
@@ -63,6 +64,10 @@ def test_first_tasks_whose_database_starts_late_cost_no_good_value(action):
     model.seconds_pass(15)
     model.all_are_cured()
     model.seconds_pass(100)
+    service = status_of(model).services[0]
+    assert (service.version, service.tasks) == (2, (1, 1))
+    assert not any(version.quarantined for version in model.look().mirrors)
+    model.seconds_pass(int(LATELY))  # any crash loop is reported for this long
     condition = status_of(model)
     assert (condition.state, condition.running_version) == (State.SYNCED, 2)
 
