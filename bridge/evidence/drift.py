@@ -93,9 +93,6 @@ class DriftRecorder:
         in_use = (m for m in versions if m.id in view.services_by_secret or m == left)
         newest = next(in_use, to or left)
         unused = _is_unused(versions, view)
-        # A long cycle, or a time without a leader, delays the record but not the overlap.
-        started = service.update_started or 0.0
-        began = timestamp(started) if to and unseen_since < started < self._clock() else None
         if to and _runs_other_version(service, to, view):
             self._moving[service.id, move.secret] = to.id
         return self._author.body(
@@ -113,9 +110,14 @@ class DriftRecorder:
             docker_secret=to.docker_name if to else "",
             asked_by=BY_OTHERS,
             unused=unused,
-            began=began,
+            began=self._update_began(move, unseen_since),
             tasks=tasks_of(service.name, versions, view) if to else None,
         )
+
+    def _update_began(self, move: _Move, unseen_since: float) -> str | None:
+        """Return when Swarm began a move: a long cycle delays its record, but not the overlap."""
+        started = move.service.update_started
+        return timestamp(started) if move.to and unseen_since < started < self._clock() else None
 
     def _arrivals(self, view: SwarmView) -> Iterator[Body]:
         """Yield a record for each service that others moved and that has now converged."""
