@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from bridge.decide.versions.approvals import is_ahead
 from bridge.model.cycle.plan import Plan
-from bridge.model.stored.requests import NEXT_GENERATION
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
@@ -30,9 +30,7 @@ class Expected:
 
     def is_ahead_of(self, versions: Sequence[SecretVersion]) -> bool:
         """Return whether neither this version nor a later one is mirrored."""
-        if self.created == NEXT_GENERATION:
-            return all(version.identity.version < self.version for version in versions)
-        return all(moment(version.identity.created) < moment(self.created) for version in versions)
+        return is_ahead(self.version, self.created, versions)
 
     def why_unusable(self, swarm: SwarmView, vault_errors: Seen) -> str | None:
         """Return why the leader does not mirror this version; None while it still may."""

@@ -65,7 +65,8 @@ def successor_passes_windows(generation: SecretVersion, swarm: SwarmView) -> boo
     approval = swarm.approvals.get(generation.secret)
     if approval is None or approval.created != NEXT_GENERATION:
         return False
-    return _awaits_its_version(approval, swarm.mirrors_of(generation.instance, generation.secret))
+    versions = swarm.mirrors_of(generation.instance, generation.secret)
+    return is_ahead(approval.version, approval.created, versions)
 
 
 def is_spent(approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
@@ -73,7 +74,7 @@ def is_spent(approval: Approval, versions: Sequence[SecretVersion], swarm: Swarm
     newest = next((version for version in versions if not version.withdrawn), None)
     if newest is None:
         return False
-    if _awaits_its_version(approval, versions):
+    if is_ahead(approval.version, approval.created, versions):
         return _is_called_off(approval, newest.secret, swarm)
     return not approval.covers(newest.identity) or _has_no_use(approval, newest, versions, swarm)
 
@@ -89,12 +90,11 @@ def _is_called_off(approval: Approval, name: str, swarm: SwarmView) -> bool:
     return moment(rollback.at) >= moment(approval.at)
 
 
-def _awaits_its_version(approval: Approval, versions: Sequence[SecretVersion]) -> bool:
-    """Return whether the approved version is later than all that are mirrored."""
-    if approval.created == NEXT_GENERATION:
-        return all(version.identity.version < approval.version for version in versions)
-    created = moment(approval.created)
-    return all(moment(version.identity.created) < created for version in versions)
+def is_ahead(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
+    """Return whether a version, named as in an ``Approval``, is later than all mirrored ones."""
+    if created == NEXT_GENERATION:
+        return all(version.identity.version < number for version in versions)
+    return all(moment(version.identity.created) < moment(created) for version in versions)
 
 
 def _has_no_use(
