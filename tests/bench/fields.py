@@ -6,13 +6,12 @@ writes. A trigger announces the change, so that the polls of many paths do not a
 
 from __future__ import annotations
 
-import argparse
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
 from tests.bench.figures import Figure, print_table
-from tests.bench.subject import Subject, cpu_seconds, vault_as_init_writes
+from tests.bench.subject import Subject, cpu_seconds, sizes_and_subject, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import PrivateSwarm
@@ -89,14 +88,5 @@ def all_figures(sizes: Sequence[int] = SIZES, subject: Subject | None = None) ->
         )
 
 
-def main() -> None:
-    """Measure, and print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--sizes", type=int, nargs="+", default=SIZES, metavar="N")
-    Subject.add_options(parser)
-    given = parser.parse_args()
-    print_table(all_figures(given.sizes, Subject(given.tree, given.profiles)))
-
-
 if __name__ == "__main__":
-    main()
+    print_table(all_figures(*sizes_and_subject(__doc__, SIZES)))

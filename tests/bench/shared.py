@@ -5,13 +5,12 @@ The set-up is that of ``bulk``, but two services have a task.
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from tests.bench.bulk import Options, measure
 from tests.bench.figures import Figure, print_table
-from tests.bench.subject import Subject
+from tests.bench.subject import Subject, sizes_and_subject
 
 SIZES = (100, 400)
 
@@ -32,14 +31,5 @@ def all_figures(sizes: Sequence[int] = SIZES, subject: Subject | None = None) ->
         )
 
 
-def main() -> None:
-    """Measure, and print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--sizes", type=int, nargs="+", default=SIZES, metavar="N")
-    Subject.add_options(parser)
-    given = parser.parse_args()
-    print_table(all_figures(given.sizes, Subject(given.tree, given.profiles)))
-
-
 if __name__ == "__main__":
-    main()
+    print_table(all_figures(*sizes_and_subject(__doc__, SIZES)))

@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -94,6 +94,15 @@ class Subject:
             bridge.process.send_signal(profiled.WRITE)
             eventually((self.profiles / "latest").exists)
             (self.profiles / "latest").replace(self.profiles / f"{name}.prof")
+
+
+def sizes_and_subject(description: str, sizes: Sequence[int]) -> tuple[Sequence[int], Subject]:
+    """Read the command line of a benchmark that has no further options."""
+    parser = argparse.ArgumentParser(description=description)
+    parser.add_argument("--sizes", type=int, nargs="+", default=sizes, metavar="N")
+    Subject.add_options(parser)
+    given = parser.parse_args()
+    return given.sizes, Subject(given.tree, given.profiles)
 
 
 class CountingSocket:
