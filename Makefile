@@ -67,10 +67,10 @@ quick-tests: $(STAMP)
 	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow"
 
 test: needs-test ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
-	@$(MAKE) --no-print-directory --jobs=2 lint contracts collected
+	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
-main-tests: needs-test
+main-tests: needs-test collected
 	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model \
 		-m "main_feature or ($(SHORT) and not servers)"
 

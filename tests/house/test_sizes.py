@@ -7,7 +7,6 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator
-from functools import cache
 from typing import Any
 
 from tests.house.conftest import Measure
@@ -26,20 +25,17 @@ def test_no_function_exceeds_the_complexity_limit(measure: Measure) -> None:
     )
     assert not above, f"at most {COMPLEXITY} paths in a function; part it:\n" + "\n".join(above)
 
-
-def test_every_function_is_counted() -> None:
-    """Radon skips classes that are nested in functions or other classes."""
+    # Radon skips classes that are nested in functions or other classes.
     functions = {
         f"{module.place(node)} {node.name}"
         for module in modules()
         for node in ast.walk(module.tree)
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
     }
-    missed = sorted(functions - complexities().keys())
+    missed = sorted(functions - by_function.keys())
     assert not missed, "radon does not count these; move their class out:\n" + "\n".join(missed)
 
 
-@cache
 def complexities() -> dict[str, int]:
     """Return the complexity of each function, by location and name."""
     command = [sys.executable, "-m", "radon", "cc", "--json", "bridge"]
