@@ -102,7 +102,7 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
         return None  # it had a rollout, which has its own verdict
     if observed.refuted:
         return observed.refuted
-    if not observed.progress.lacks_tasks:
+    if not observed.progress.lacks_tasks or _may_await_database(rollout, version):
         return None
     if service.update in MOVING and rollout.updating:
         return None  # Swarm may roll that update back by itself
@@ -121,13 +121,24 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
     return None
 
 
+def _may_await_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether Swarm makes further attempts, and replaced tasks only soon after the scale-up.
+
+    A task's creation dates the end of its predecessor, which a short task history has forgotten.
+    """
+    if not version.is_rolling_to(rollout.service.id):
+        return False  # a deploy has brought it
+    history = rollout.history
+    due_at = rollout.service.written + START_OF_DATABASE
+    return all(task.created <= due_at for task in history.tasks) and not history.has_run_out()
+
+
 def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Return how a server fails on the version that it got at 0; None while it may come up."""
     observed = rollout.observed
     if not rollout.history.keeps_crashing(version.id, 0.0, rollout.context.now):
         return None
-    late_crashes = rollout.history.ended(CRASHES, after=rollout.service.written + START_OF_DATABASE)
-    if (observed.crashing and any(late_crashes)) or rollout.history.has_run_out():
+    if observed.crashing or rollout.history.has_run_out():
         return f"its first tasks on it fail{observed.progress.words}"
     return None  # Swarm makes another attempt
 

@@ -224,6 +224,39 @@ def test_version_deployed_at_scale_0_is_rolled_back_once_tasks_fail(lab: Lab) ->
     eventually(lambda: lab.swarm.read(lab.name("api"), "pw") == [good])
 
 
+@pytest.mark.acceptance
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(lab, action):
+    accepted = lab.folder / "accepted"
+    lab.settings(rollout={"bake": "5s", "timeout": "90s"})
+    lab.secret("pw", {"api": {"target": "pw"}})
+    lab.vault.write(lab.mount, "pw", password="former")
+    accepted.write_text("former")
+    lab.sync()
+    lab.service(
+        "api",
+        command=["sh", "-c", f"cmp -s /accepted /run/secrets/pw || exit 3\n{SLEEP}"],
+        replicas=1,
+        secrets=[(lab.name("pw_v1"), "pw")],
+        update={"FailureAction": action, "Monitor": 5 * 10**9},
+        Mounts=[{"Type": "bind", "Source": str(accepted), "Target": "/accepted", "ReadOnly": True}],
+    )
+    lab.sync()
+    _scale(lab, 0)
+    accepted.write_text("nothing, since the database is down")
+    lab.vault.write(lab.mount, "pw", password="present")
+    lab.cli("sync")
+
+    bridge = lab.start()
+    _scale(lab, 1)
+    former = {"pw": lab.name("pw_v1")}
+    eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
+    accepted.write_text("present")
+    bridge.wait_for("unused", 300)
+    assert lab.status(code=None)["pw"]["unused"] == [1]
+    assert lab.swarm.read(lab.name("api"), "pw") == ["present"]
+
+
 def _scale(lab: Lab, replicas: int) -> None:
     def change(spec: Any) -> None:
         spec["Mode"]["Replicated"]["Replicas"] = replicas

@@ -1,6 +1,7 @@
 """A service that is down is never exit 0, and the first step helps."""
 
 from dataclasses import replace
+from itertools import groupby
 from unittest.mock import patch
 
 import pytest
@@ -70,6 +71,63 @@ def test_first_tasks_whose_database_starts_late_cost_no_good_value(action):
     model.seconds_pass(int(LATELY))  # any crash loop is reported for this long
     condition = status_of(model)
     assert (condition.state, condition.running_version) == (State.SYNCED, 2)
+
+
+def scaled_up_before_its_database(action="pause", *, has_port=False, history=5, revoked=True):
+    model = written_at_zero("good", action)
+    model.swarm.history = history
+    if has_port:
+        ports = {"Ports": [{"TargetPort": 80, "PublishedPort": 80}]}
+        model.edit_service(model.ids["a"], lambda spec: spec.update(EndpointSpec=ports))
+    if revoked:
+        _, former = model.look().mirrors_of("default", "db")
+        model.swarm.rejected.add(model.swarm.value(former.id))
+    model.falls_ill("a")
+    scale(model, 1, "a")
+    return model
+
+
+@pytest.mark.parametrize(
+    ("has_port", "history"), [(False, 5), (True, 5), (False, 2), (False, 1), (False, 0)]
+)
+def test_no_kind_of_service_is_rolled_back_while_its_database_starts(has_port, history):
+    model = scaled_up_before_its_database(has_port=has_port, history=history)
+    model.seconds_pass(20)
+    model.swarm.sick.clear()
+    model.seconds_pass(40)
+    service = status_of(model).services[0]
+    assert (service.version, service.tasks) == (2, (1, 1))
+
+
+@pytest.mark.parametrize("action", ACTIONS)
+@pytest.mark.parametrize("revoked", [True, False])
+def test_a_service_whose_database_starts_after_its_rollback_recovers(action, revoked):
+    model = scaled_up_before_its_database(action, revoked=revoked)
+    model.configure_rollout(timeout=90.0)
+    model.seconds_pass(70)
+    assert any(version.quarantined for version in model.look().mirrors)
+    model.swarm.sick.clear()
+    model.seconds_pass(120)
+    service = status_of(model).services[0]
+    assert (service.version, service.tasks) == (2, (1, 1))
+    newest, _ = model.look().mirrors_of("default", "db")
+    assert newest.good
+    assert not newest.quarantined
+
+
+def test_a_service_that_runs_on_neither_value_gets_one_try():
+    model = scaled_up_before_its_database()
+    model.configure_rollout(timeout=60.0)
+    model.seconds_pass(15)
+    versions = []
+    for _ in range(220):
+        model.seconds_pass(1)
+        service = status_of(model).services[0]
+        versions.append(service.version)
+        # The first task of an update is up for a moment, and nothing is known against it yet.
+        is_starting = service.state == State.ROLLING and service.tasks == (1, 1)
+        assert is_starting or exit_code(model.plan_of_status())
+    assert [version for version, _ in groupby(versions)] == [2, 1, 2, 1]
 
 
 def scaled_up_on_a_proven_version():

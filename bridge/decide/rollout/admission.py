@@ -502,7 +502,7 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
     moving = rollout.moving or rollout.service.update in MOVING
     stopped = bool(rollout.status.changes) and not moving and not _has_recovered(rollout)
     if rollout.unhealthy or stopped:
-        if not moving and _cure_only_together(rollout, suspects):
+        if not moving and _tries_while_down(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"
         for binding in suspects:
@@ -515,6 +515,29 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
         suspects = suspects[1:]  # the first one has its try now
     for binding in suspects:
         yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
+
+
+def _tries_while_down(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+    """Return whether suspects are tried now, since the service may not recover without them."""
+    if _may_be_down_for_its_rollback(rollout, suspects):
+        if rollout.context.now >= rollout.overdue_at:
+            return True
+        rollout.wake.append(rollout.overdue_at)
+    return _cure_only_together(rollout, suspects)
+
+
+def _may_be_down_for_its_rollback(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+    """Return whether no task runs after a rollback from suspects that the service got at 0.
+
+    It was not running on the former values either, so these may have been revoked long ago.
+    """
+    if not suspects or any(task.running for task in rollout.history.tasks):
+        return False
+    for binding in suspects:
+        record = binding.wanted.records.get(rollout.service.id) if binding.wanted else None
+        if record is None or not record.untried:
+            return False
+    return True
 
 
 def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:

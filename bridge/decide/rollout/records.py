@@ -225,6 +225,11 @@ def quarantine(
 def release(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Drop the quarantine of a manual rollback that was undone."""
     why = f"an operator rolled {rollout.service.name} forward to it again"
+    lift_quarantine(rollout, version, why)
+
+
+def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -> None:
+    """Let this service have a version again; a quarantine for all services stays."""
     drop = frozenset({aside_label(rollout.service.id)})
     rollout.notes.append(Annotate.on(version, reason=Reason.SUPERSEDED, why=why, drop=drop))
 

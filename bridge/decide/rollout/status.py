@@ -252,6 +252,8 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     status, bindings = rollout.status, rollout.bindings
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
+    if leaving and _has_stayed_up(rollout):
+        verdict.acquit_recovered(rollout)
     if not staying:
         in_flight = _rejected_update_goes_on(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
@@ -267,6 +269,10 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     if status.baked_at is not None:
         return _report_baking(rollout, staying, status.baked_at)
     return _report_progressing(rollout, forward)
+
+
+def _has_stayed_up(rollout: ServiceRollout) -> bool:
+    return rollout.baked and not _failure_message(rollout, rollout.status.changes)
 
 
 def _rejected_update_goes_on(rollout: ServiceRollout) -> bool:

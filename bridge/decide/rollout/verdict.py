@@ -320,6 +320,19 @@ def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -
             records.quarantine(rollout, version, By.SERVICE, why)
 
 
+def acquit_recovered(rollout: ServiceRollout) -> None:
+    """Call off the rollback from suspects that a service got at 0, and on which it has now baked.
+
+    Swarm undoes a rollback to a revoked value, and each further one would stop healthy tasks.
+    """
+    service = rollout.service
+    for change in rollout.status.changes:
+        if change.was_deferred and change.version.has_a_try_left(service.id):
+            why = f"{service.name} has stayed up on it after all"
+            records.lift_quarantine(rollout, change.version, why)
+            rollout.reverted.add(change.secret)
+
+
 def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:
     """Give one try to the versions that the service failed on while it lacked a working value.
 
