@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from tests.docs.pages import instead
+from tests.docs.pages import blocks, instead, sections
 from tests.support.processes import eventually
 from tests.support.shops.mysql import run
 from tests.support.shops.shop import DATABASE
@@ -90,16 +90,36 @@ def test_a_routine_hides_no_session_and_exposes_none(shop, issue, performance_sc
             shop.request(former)
 
 
-@pytest.mark.parametrize("shop", ["mariadb"], indirect=True)
-@pytest.mark.parametrize(
-    ("password", "rights"), [("", "SELECT, INSERT, UPDATE, DELETE"), ("c4n4ry", "ALL")]
-)
-def test_the_recipe_of_release_0_4_0_is_adopted(shop, issue, password, rights):
+def follow_recipe_of_0_4_0(shop, password, rights):
     recipe = (Path(__file__).parent / "release_0_4_0/mariadb.sh").read_text()
     own = {"mariadb <<": f"{shop.client} <<", "db:3306": f"127.0.0.1:{shop.port}"}
     own |= {"SELECT, INSERT, UPDATE, DELETE ON shop": rf"{rights} ON \`shop\`", "shop": DATABASE}
     shop.execute("set global require_secure_transport = off")
     shop.sh(f"admin={password}\n{instead(recipe, own)}")
+
+
+@pytest.mark.parametrize("shop", ["mariadb"], indirect=True)
+def test_the_changelog_closes_an_administrator_without_a_password(shop, issue):
+    follow_recipe_of_0_4_0(shop, "", "SELECT, INSERT, UPDATE, DELETE")
+    login, revoke = issue("mariadb")
+    without_password = f"mariadb --no-defaults -h 127.0.0.1 -P {shop.port} -u vault </dev/null"
+    shop.sh(without_password)
+
+    _, advice = blocks(sections("CHANGELOG.md")["0.5.0"])
+    shop.sh(instead(advice, {"| mariadb": f"| {shop.client}", "shop": DATABASE}))
+    assert "Access denied" in shop.sh(without_password, code=1)
+    assert shop.accepts(login)
+    assert shop.accepts(issue("mariadb")[0])
+    revoke()
+    assert not shop.accepts(login)
+
+
+@pytest.mark.parametrize("shop", ["mariadb"], indirect=True)
+@pytest.mark.parametrize(
+    ("password", "rights"), [("", "SELECT, INSERT, UPDATE, DELETE"), ("c4n4ry", "ALL")]
+)
+def test_the_recipe_of_release_0_4_0_is_adopted(shop, issue, password, rights):
+    follow_recipe_of_0_4_0(shop, password, rights)
     login, revoke = issue("mariadb")
     if rights == "ALL":
         shop.migrate(login, 1)
