@@ -130,7 +130,9 @@ def _may_await_database(rollout: ServiceRollout, version: SecretVersion) -> bool
         return False  # a deploy has brought it
     history = rollout.history
     due_at = rollout.service.written + START_OF_DATABASE
-    return all(task.created <= due_at for task in history.tasks) and not history.has_run_out()
+    if history.has_run_out() or any(history.ended(CRASHES, after=due_at)):
+        return False
+    return all(task.created <= due_at for task in history.tasks)
 
 
 def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
