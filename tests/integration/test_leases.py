@@ -82,7 +82,7 @@ def test_sync_warns_that_its_credential_expires_unless_a_bridge_runs(lab: Lab, m
 
 # --- I10 -----------------------------------------------------------------------------------------
 
-CALLS = 13
+CALLS = 18
 """The mutating calls of a rotation, except for the login and the leader's lease."""
 
 _VAULT = ("/creds/", "/auth/token/create/", "/renew-accessor", "/revoke-accessor", "/leases/renew")
