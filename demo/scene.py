@@ -232,9 +232,13 @@ class Scene:
             self._console.print(
                 f"\nwaiting for the tasks of {service}: {running} after {waited} s ...", end=""
             )
-        columns = "table {{.Name}}\t{{.CurrentState}}\t{{.Error}}"
-        states = self._docker("service", "ps", "--no-trunc", "--format", columns, service).stdout
+        states = self.task_states(service)
         raise CannotRun(f"The tasks of {service} did not start in {_LONGEST_START} s:\n{states}")
+
+    def task_states(self, *services: str) -> str:
+        """Return Docker's table of the services' tasks, with their errors."""
+        columns = "table {{.Name}}\t{{.CurrentState}}\t{{.Error}}"
+        return self._docker("service", "ps", "--no-trunc", "--format", columns, *services).stdout
 
     def _runs(self, service: str, earlier_tasks: set[str]) -> bool:
         """Return whether all tasks run; raise ``CannotRun`` if Swarm keeps failing to start one."""

@@ -13,7 +13,7 @@ import docker
 
 from bridge.errors import Exit
 from demo.narrator import ROTATION_TIMEOUT, Narrator
-from demo.scene import MOUNT, PATH, ROOT, Scene
+from demo.scene import MOUNT, PATH, ROOT, CannotRun, Scene
 from tests.support.processes import eventually
 
 _ALIAS_FILE = "compose/demo-alias.yml"
@@ -132,7 +132,8 @@ class Story:
         end = time.monotonic() + ROTATION_TIMEOUT
         while name not in self._good:
             if time.monotonic() > end:
-                raise TimeoutError(f"{name} was not good within {ROTATION_TIMEOUT:g} s")
+                states = self.scene.task_states(*self.scene.replicas)
+                raise CannotRun(f"{name} was not good within {ROTATION_TIMEOUT:g} s:\n{states}")
             for service in self.scene.replicas:
                 self._observe(service)
         for service in self.scene.replicas:

@@ -91,6 +91,7 @@ def test_tasks_that_do_not_start_are_named_with_their_states(tmp_path, swarm, va
 
 
 @pytest.mark.acceptance
+@pytest.mark.alone  # beside six other tests, its first rollout outlasts the demo's timeout
 def test_demo_in_docker_leaves_the_engine_as_it_was(run_directory):
     # Engine 20.10 starts no privileged container on a machine that lacks any one capability.
     newer = engine_of("trixie", ROOT / ".engines")
