@@ -233,14 +233,7 @@ def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(lab, ac
     lab.vault.write(lab.mount, "pw", password="former")
     accepted.write_text("former")
     lab.sync()
-    lab.service(
-        "api",
-        command=["sh", "-c", f"cmp -s /accepted /run/secrets/pw || exit 3\n{SLEEP}"],
-        replicas=1,
-        secrets=[(lab.name("pw_v1"), "pw")],
-        update={"FailureAction": action, "Monitor": 5 * 10**9},
-        Mounts=[{"Type": "bind", "Source": str(accepted), "Target": "/accepted", "ReadOnly": True}],
-    )
+    _create_client(lab, accepted, "pw_v1", action)
     lab.sync()
     _scale(lab, 0)
     accepted.write_text("nothing, since the database is down")
@@ -249,6 +242,45 @@ def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(lab, ac
 
     bridge = lab.start()
     _scale(lab, 1)
+    _assert_recovers(lab, bridge, accepted)
+
+
+@pytest.mark.acceptance
+@pytest.mark.parametrize("name", ["pw", "pw_v2"])
+def test_a_new_service_recovers_from_a_rollback_to_a_revoked_value(lab, name):
+    accepted = lab.folder / "accepted"
+    lab.settings(rollout={"bake": "5s", "timeout": "90s"})
+    lab.secret("pw", {}, alias=True)
+    lab.vault.write(lab.mount, "pw", password="former")
+    accepted.write_text("former")
+    lab.sync()
+    _create_client(lab, accepted, "pw", "rollback")
+    lab.sync()
+    lab.swarm.remove(lab.name("api"))
+    accepted.write_text("nothing, since the database is down")
+    lab.vault.write(lab.mount, "pw", password="present")
+    bridge = lab.start()
+    bridge.wait_for("alias_switched")
+
+    _create_client(lab, accepted, name, "rollback", runs=False)
+    _assert_recovers(lab, bridge, accepted)
+
+
+def _create_client(lab, accepted, secret, action, *, runs=True):
+    """Create a service whose task exits unless its secret is in the file ``accepted``."""
+    lab.service(
+        "api",
+        runs=runs,
+        command=["sh", "-c", f"cmp -s /accepted /run/secrets/pw || exit 3\n{SLEEP}"],
+        replicas=1,
+        secrets=[(lab.name(secret), "pw")],
+        update={"FailureAction": action, "Monitor": 5 * 10**9},
+        Mounts=[{"Type": "bind", "Source": str(accepted), "Target": "/accepted", "ReadOnly": True}],
+    )
+
+
+def _assert_recovers(lab, bridge, accepted):
+    """Let the database start once the service was rolled back."""
     former = {"pw": lab.name("pw_v1")}
     eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
     accepted.write_text("present")

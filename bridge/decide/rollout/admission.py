@@ -527,17 +527,14 @@ def _tries_while_down(rollout: ServiceRollout, suspects: Sequence[Binding]) -> b
 
 
 def _may_be_down_for_its_rollback(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether no task runs after a rollback from suspects that the service got at 0.
+    """Return whether no task stays up after a rollback from suspects that came without a rollout.
 
-    It was not running on the former values either, so these may have been revoked long ago.
+    Nothing shows that it was running on the former values, which may have been revoked long ago.
     """
-    if not suspects or any(task.running for task in rollout.history.tasks):
+    since = rollout.context.now - RECOVERED
+    if not suspects or any(task.running and task.seen <= since for task in rollout.history.tasks):
         return False
-    for binding in suspects:
-        record = binding.wanted.records.get(rollout.service.id) if binding.wanted else None
-        if record is None or not record.untried:
-            return False
-    return True
+    return all(b.wanted and b.wanted.came_without_rollout(rollout.service.id) for b in suspects)
 
 
 def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:

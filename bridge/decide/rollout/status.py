@@ -116,6 +116,8 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     rollout.wake += rollout.observed.wake
     records.note_skipped(rollout)
     _judge_reverted(rollout)
+    if rollout.status.failures and _has_stayed_up(rollout):
+        verdict.acquit_recovered(rollout)
 
     deferred = _deferred_changes(rollout)
     if deferred and service.desired_tasks and not service.is_job:
@@ -252,8 +254,6 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     status, bindings = rollout.status, rollout.bindings
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
-    if leaving and _has_stayed_up(rollout):
-        verdict.acquit_recovered(rollout)
     if not staying:
         in_flight = _rejected_update_goes_on(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
@@ -272,6 +272,8 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
 
 
 def _has_stayed_up(rollout: ServiceRollout) -> bool:
+    if not rollout.service.desired_tasks or rollout.service.exits:
+        return False
     return rollout.baked and not _failure_message(rollout, rollout.status.changes)
 
 

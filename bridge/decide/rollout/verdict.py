@@ -321,16 +321,16 @@ def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -
 
 
 def acquit_recovered(rollout: ServiceRollout) -> None:
-    """Call off the rollback from suspects that a service got at 0, and on which it has now baked.
+    """Call off the rollback from suspects that came without a rollout, and have now baked.
 
     Swarm undoes a rollback to a revoked value, and each further one would stop healthy tasks.
     """
     service = rollout.service
-    for change in rollout.status.changes:
-        if change.was_deferred and change.version.has_a_try_left(service.id):
+    for version in rollout.versions:
+        if version.has_a_try_left(service.id) and version.came_without_rollout(service.id):
             why = f"{service.name} has stayed up on it after all"
-            records.lift_quarantine(rollout, change.version, why)
-            rollout.reverted.add(change.secret)
+            records.lift_quarantine(rollout, version, why)
+            rollout.reverted.add(version.secret)
 
 
 def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:

@@ -366,6 +366,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
 
+    def came_without_rollout(self, service_id: str) -> bool:
+        """Return whether a service got the version from a deploy, or while it was scaled to 0."""
+        record = self.records.get(service_id)
+        return record is None or record.untried
+
     def is_proved_for(self, service_id: str) -> bool:
         """Return whether this version is proven, so a failure counts against the service.
 

@@ -10,7 +10,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
 from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
-from tests.support.fakes.cluster import HASTY, Cluster
+from tests.support.fakes.cluster import HASTY, LATE, Cluster
 from tests.support.fakes.store import secrets_of
 from tests.unit.decide.test_aliases import NAMES, Stack
 
@@ -116,6 +116,50 @@ def test_a_good_version_outlasts_a_database_that_starts_slowly(monkeypatch):
     assert (stack.alias, stack.running()) == ("p2", ["p2"] * 6)
     assert (stack.condition.state, bool(stack.version("db_v2").good)) == (State.SYNCED, True)
     assert not stack.version("db_v2").quarantines(*By)
+
+
+def deployed_while_down(value, action, name):
+    """Return a stack whose former value is revoked, and whose first tasks have crashed."""
+    stack = Removed(timeout=60.0, bake=10.0)
+    stack.rotate(value)
+    stack.swarm.rejected.add("p1")
+    stack.swarm.sick.add("a")
+    secrets = [stack.references()[0] | {"SecretID": stack.id_of(name), "SecretName": name}]
+    stack.ids = {"a": stack.swarm.deploy("a", 2, action, secrets=secrets, Monitor=5 * 10**9)}
+    while not stack.version("db_v2").quarantined:
+        stack.tick()
+        stack.cycle()
+    return stack
+
+
+@pytest.mark.parametrize("name", ["db", "db_v2"])
+@pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
+@pytest.mark.parametrize("database_after", [0, 20])
+def test_a_new_service_recovers_from_a_rollback_to_a_revoked_value(name, action, database_after):
+    stack = deployed_while_down("p2", action, name)
+    stack.seconds_pass(database_after)
+    stack.swarm.sick.clear()
+    for _ in range(3):
+        stack.tick()
+    stack.seconds_pass(100)
+    assert (stack.alias, stack.running()) == ("p2", ["p2"] * 2)
+    assert stack.version("db_v2").good
+
+
+@pytest.mark.parametrize("name", ["db", "db_v2"])
+@pytest.mark.parametrize("action", ["rollback", "pause"])
+@pytest.mark.parametrize(("value", "replicas"), [(POISON, 2), (LATE, 2), (POISON, 0)])
+def test_a_revoked_former_value_does_not_acquit_a_bad_one(name, action, value, replicas):
+    stack = deployed_while_down(value, action, name)
+    stack.swarm.sick.clear()
+    stack.swarm.edit(stack.ids["a"], lambda s: s["Mode"]["Replicated"].update(Replicas=replicas))
+    for _ in range(3):
+        stack.tick()
+    for _ in range(50):
+        stack.seconds_pass(2)
+        assert not stack.version("db_v2").good
+        assert not stack.condition.unused
+        assert stack.version("db_v2").quarantined or not replicas
 
 
 def test_a_good_version_restarts_nothing():
