@@ -293,11 +293,13 @@ def test_a_worker_dies_in_the_middle_of_a_roll(
 
     eventually(hangs)
     assert bool(_states(_tasks(lab, 1))) == stale
-    running_before = _running(_tasks(lab, 2))
+    running_before = [task for task in _tasks(lab, 2) if task["DesiredState"] == "running"]
     _wait_good(lab, process, 2)
     running_after = _running(_tasks(lab, 2))
     assert len(running_after) == replicas
-    assert running_before <= running_after
+    # If the worker had both tasks of a start-first slot, Swarm replaces both, and then stops one.
+    kept_slots = {task["Slot"] for task in running_before if task["ID"] in running_after}
+    assert kept_slots == {task["Slot"] for task in running_before}
     assert not _states(_tasks(lab, 1))
     after = lab.swarm.service(lab.name("api"))
     assert after["Spec"]["TaskTemplate"] == before["Spec"]["TaskTemplate"]
