@@ -49,14 +49,15 @@ def test_the_readme_and_a_leaked_value(installed):
 
 @pytest.mark.acceptance
 def test_a_rollback_just_after_a_write(installed):
-    installed.sh("docker service update --force --quiet bridge_bridge")  # it polls slowly again
+    # A poll between the write and the command would rightly start the rollout.
+    installed.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1h")
+    installed.sh(APPLY)
     before = task_ids(installed)
     installed.sh("vault kv put secret/shop/db password=wrong")
-    was_polled = "db_password_v3" in installed.swarm.secret_names()
     assert "version 2 of db_password" in installed.sh("vault-bridge rollback db_password --wait")
     installed.sh("vault-bridge wait secret/shop/db --version 3", 3)
     assert installed.file("db_password") == "second"
-    assert was_polled or task_ids(installed) == before
+    assert task_ids(installed) == before
 
 
 @pytest.mark.acceptance
