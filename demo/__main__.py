@@ -45,6 +45,10 @@ def main(*, shell: bool) -> None:
     except (CannotRun, DidNotStart) as error:
         console.print(f"\n{error}", markup=False, soft_wrap=True)
         code = 2
+    except TimeoutError:
+        message = f"\nThe next step did not come in time.\n{scene.stack_states()}"
+        console.print(message, markup=False, soft_wrap=True)
+        code = 2
     finally:
         scene.close()
     sys.exit(code)

@@ -235,6 +235,13 @@ class Scene:
         states = self.task_states(service)
         raise CannotRun(f"The tasks of {service} did not start in {_LONGEST_START} s:\n{states}")
 
+    def stack_states(self) -> str:
+        """Return ``task_states`` of all services of the demo; empty before there are any."""
+        if self._engine is None:
+            return ""
+        names = (service["Spec"]["Name"] for service in self._engine.call("GET", "/services"))
+        return self.task_states(*(name for name in names if name.startswith(f"{self.stack}_")))
+
     def task_states(self, *services: str) -> str:
         """Return Docker's table of the services' tasks, with their errors."""
         columns = "table {{.Name}}\t{{.CurrentState}}\t{{.Error}}"

@@ -132,7 +132,7 @@ class Story:
         end = time.monotonic() + ROTATION_TIMEOUT
         while name not in self._good:
             if time.monotonic() > end:
-                states = self.scene.task_states(*self.scene.replicas)
+                states = self.scene.stack_states()
                 raise CannotRun(f"{name} was not good within {ROTATION_TIMEOUT:g} s:\n{states}")
             for service in self.scene.replicas:
                 self._observe(service)

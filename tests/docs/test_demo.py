@@ -91,6 +91,15 @@ def test_tasks_that_do_not_start_are_named_with_their_states(tmp_path, swarm, va
 
 
 @pytest.mark.acceptance
+def test_a_step_that_takes_too_long_ends_with_the_tasks_states():
+    hurried = "from demo import __main__, story; story.ROTATION_TIMEOUT = 0; __main__.main()"
+    result = run(sys.executable, "-c", hurried)
+    assert "Traceback" not in result.stderr
+    assert result.returncode == 2
+    assert "CURRENT STATE" in result.stdout
+
+
+@pytest.mark.acceptance
 @pytest.mark.alone  # beside six other tests, its first rollout outlasts the demo's timeout
 def test_demo_in_docker_leaves_the_engine_as_it_was(run_directory):
     # Engine 20.10 starts no privileged container on a machine that lacks any one capability.
