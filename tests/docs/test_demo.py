@@ -91,9 +91,10 @@ def test_tasks_that_do_not_start_are_named_with_their_states(tmp_path, swarm, va
 
 
 @pytest.mark.acceptance
-def test_a_step_that_takes_too_long_ends_with_the_tasks_states():
-    hurried = "from demo import __main__, story; story.ROTATION_TIMEOUT = 0; __main__.main()"
-    result = run(sys.executable, "-c", hurried)
+@pytest.mark.parametrize("fault", ["pass", "story.Story.begin = lambda _: None"])
+def test_a_step_that_takes_too_long_ends_with_the_tasks_states(fault):
+    hurried = "from demo import __main__, story; story.ROTATION_TIMEOUT = 0"
+    result = run(sys.executable, "-c", f"{hurried}; {fault}; __main__.main()")
     assert "Traceback" not in result.stderr
     assert result.returncode == 2
     assert "CURRENT STATE" in result.stdout
