@@ -475,7 +475,9 @@ def test_recovering_service_is_waited_for(
         task_of(service, *held, state=former, desired_state="shutdown", seen=NOW - 9, number=2),
         task_of(service, *held, **coming, seen=NOW - 8, number=3),
     )
-    world = two_secrets(service, suspect, suspect)
+    world = two_secrets(
+        service, suspect | rolled("api", "db_v1"), suspect | rolled("api", "key_v1")
+    )
     world = replace(world, swarm=replace(world.swarm, tasks=tasks))
     memory = Memory(met={(service.id, service.update_started): NOW - age})
     plan = plan_of(BOTH, world, memory)
