@@ -267,7 +267,6 @@ def test_records_that_wait_for_a_disk_survive_a_reload_and_another_file(scene: _
 
 def test_gap_after_a_restart_is_attributed_to_the_full_disk(scene: _Scene) -> None:
     scene.cycle(CREATE)
-    scene.file.chmod(0o000)
     kept = scene.file.read_text()
     scene.file.unlink()
     scene.file.mkdir()
