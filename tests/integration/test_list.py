@@ -169,7 +169,7 @@ def test_wait_understands_an_index_that_openbao_takes_only_packed(scene):
 
 
 @pytest.mark.acceptance
-@pytest.mark.timeout(900)
+@pytest.mark.alone
 def test_a_thousand_secrets_take_a_few_requests_of_a_size_that_vault_stores(scene):
     names = [f"team_payments_production_secret_{number}" for number in range(1000)]
     secrets = (*scene.desired.secrets, *(wanted(name, "gone", path=scene.path) for name in names))

@@ -12,7 +12,7 @@ from tests.support.lab import Json, Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import PATIENCE, eventually
 
-LARGE = pytest.param(1000, 100, marks=pytest.mark.acceptance)
+LARGE = pytest.param(1000, 100, marks=(pytest.mark.acceptance, pytest.mark.alone))
 ROTATED = 7
 
 

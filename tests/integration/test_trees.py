@@ -140,7 +140,7 @@ def test_tree_mirrors_requested_paths_and_keeps_deleted_ones(lab: Lab) -> None:
     assert _values_read(lab, vault) == {"apps/s1/key1", "apps/new"}
 
 
-LARGE = pytest.param(300, 40, 500, 100, marks=pytest.mark.acceptance)
+LARGE = pytest.param(300, 40, 500, 100, marks=(pytest.mark.acceptance, pytest.mark.alone))
 
 
 @pytest.mark.parametrize(("services", "stacks", "paths", "at_once"), [(20, 4, 40, 12), LARGE])
