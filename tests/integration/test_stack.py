@@ -329,6 +329,7 @@ def _assert_small_and_bare(swarm: PrivateSwarm, image: str, exported: Path) -> N
 
 
 @pytest.mark.acceptance
+@pytest.mark.timeout(3600)  # beside six other tests it takes nearly half of that
 def test_ten_rotations_by_an_image_that_was_pulled(
     tmp_path: Path, pulling: tuple[PrivateSwarm, Registry], postgres: Postgres
 ) -> None:
