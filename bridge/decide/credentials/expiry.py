@@ -143,7 +143,7 @@ def _expiry_text(deadline: Deadline, context: Context) -> str:
 
 def _shown_end(deadline: Deadline, context: Context) -> float | None:
     """Return the end of a credential, in a form that does not change with each lookup."""
-    ends = deadline.lifetime.ends
+    ends = deadline.generation.promised_expiry(deadline.lifetime.ends)
     is_exact = deadline.generation.mirror.identity.source.ending == Ending.EXPIRY
     if ends is None or is_exact or ends <= context.now + _HOUR:
         return ends

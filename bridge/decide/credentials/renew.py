@@ -187,14 +187,11 @@ def _condition(generation: Generation, need: Need) -> LeaseCondition:
         ends = lease.ends
     elif generation.unknown:
         ends = generation.unknown.ends
-    hard_end = generation.hard_end
-    if generation.doubted_at is not None:
-        hard_end = min(ends, hard_end or ends)  # no later time is known until a renewal succeeds
     return LeaseCondition(
         version=generation.mirror.identity.version,
         lease_ends=ends or None,
         custody_ends=custody.ends if custody else None,
-        hard_end=hard_end,
+        hard_end=generation.promised_expiry(generation.hard_end),
         next=need.following,
         next_at=need.at,
         because=need.why,

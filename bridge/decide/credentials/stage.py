@@ -91,6 +91,12 @@ class Generation:
         """Whether no further service may get it: it is over, or clients reject it."""
         return self.over or bool(self.rejected)
 
+    def promised_expiry(self, expected: float | None) -> float | None:
+        """Return the expiry to report: while renewals are in doubt, none beyond the granted TTL."""
+        if self.doubted_at is None or self.lease is None:
+            return expected
+        return self.lease.ends if expected is None else min(self.lease.ends, expected)
+
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
     """Return a version as a generation, with its stage."""

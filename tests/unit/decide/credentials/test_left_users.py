@@ -120,6 +120,32 @@ def test_a_failed_issue_prompts_one_renewal():
     assert site.vault.leases.count["renew lease"] == 1
 
 
+@pytest.mark.parametrize("reason", [Reason.VAULT_REFUSED, Reason.DATABASE_UNREACHABLE])
+@pytest.mark.parametrize("renews", [True, False])
+def test_after_a_failed_issue_only_a_renewal_moves_the_deadline(reason, renews):
+    site = Site(DB)
+    leases = site.vault.leases
+    (lease,) = site.plan.conditions[0].leases
+
+    def refuse(write, _after):
+        if write == "issue" or (write == "renew lease" and not renews):
+            raise VaultRefused(reason, "the database refuses")
+
+    leases.trouble = refuse
+    _rotate(site)
+    site.seconds_pass(1)  # the first try fails
+    for _ in range(20):
+        is_renewed = renews and "renew lease" in leases.count
+        expected = pytest.approx(lease.hard_end if is_renewed else lease.lease_ends, abs=60)
+        site.seconds_pass(1)
+        (condition,) = site.plan.conditions
+        assert condition.leases[0].hard_end == expected
+        assert condition.deadline in (None, expected)
+        assert Reason.LEASE_ENDING not in {hold.reason for hold in site.plan.holds}
+    if reason == Reason.VAULT_REFUSED:
+        assert condition.deadline == expected
+
+
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}"])
 def test_a_damaged_place_is_none(text):
     assert UserPlace.read(text) is None
