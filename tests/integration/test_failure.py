@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from bridge.model.swarm.service import LATELY
 from tests.support.inbox import WebInbox
 from tests.support.lab import Lab
 from tests.support.log_lines import log_lines
@@ -284,7 +285,8 @@ def _assert_recovers(lab, bridge, accepted):
     former = {"pw": lab.name("pw_v1")}
     eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
     accepted.write_text("present")
-    bridge.wait_for("unused", 300)
+    bridge.wait_for("good", 300)
+    bridge.wait_for("unused", LATELY + 30)  # a crash that Swarm remembers delays it for that long
     assert lab.status(code=None)["pw"]["unused"] == [1]
     assert lab.swarm.read(lab.name("api"), "pw") == ["present"]
 
