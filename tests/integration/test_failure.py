@@ -227,14 +227,17 @@ def test_version_deployed_at_scale_0_is_rolled_back_once_tasks_fail(lab: Lab) ->
 
 @pytest.mark.acceptance
 @pytest.mark.parametrize("action", ["pause", "rollback"])
-def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(lab, action):
+@pytest.mark.parametrize(("replicas", "start_first"), [(1, False), (1, True), (3, False)])
+def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(
+    lab, action, replicas, start_first
+):
     accepted = lab.folder / "accepted"
     lab.settings(rollout={"bake": "5s", "timeout": "90s"})
     lab.secret("pw", {"api": {"target": "pw"}})
     lab.vault.write(lab.mount, "pw", password="former")
     accepted.write_text("former")
     lab.sync()
-    _create_client(lab, accepted, "pw_v1", action)
+    _create_client(lab, accepted, "pw_v1", action, start_first=start_first)
     lab.sync()
     _scale(lab, 0)
     accepted.write_text("nothing, since the database is down")
@@ -242,8 +245,8 @@ def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(lab, ac
     lab.cli("sync")
 
     bridge = lab.start()
-    _scale(lab, 1)
-    _assert_recovers(lab, bridge, accepted)
+    _scale(lab, replicas)
+    _assert_recovers(lab, bridge, accepted, replicas)
 
 
 @pytest.mark.acceptance
@@ -267,20 +270,34 @@ def test_a_new_service_recovers_from_a_rollback_to_a_revoked_value(lab, name):
     _assert_recovers(lab, bridge, accepted)
 
 
-def _create_client(lab, accepted, secret, action, *, runs=True):
-    """Create a service whose task exits unless its secret is in the file ``accepted``."""
+def _create_client(lab, accepted, secret, action, *, runs=True, start_first=False):
+    """Create a service whose first task exits unless its secret is in the file ``accepted``.
+
+    The other replicas are never too early for the database: the present value works for them.
+    """
+    is_late = '[ "$SLOT" != 1 ] && grep -q present /run/secrets/pw'
+    logs_in = f"{is_late} || cmp -s /accepted /run/secrets/pw"
+    update = {"FailureAction": action, "Monitor": 5 * 10**9, "Delay": 4 * 10**9}
+    fields = {}
+    if start_first:
+        # A new task that fails before it is healthy leaves the old one in its slot.
+        update["Order"] = "start-first"
+        fields["Healthcheck"] = {"Test": ["CMD-SHELL", "true"], "Interval": 4 * 10**9}
+        logs_in = f"sleep 2; {logs_in}"
     lab.service(
         "api",
         runs=runs,
-        command=["sh", "-c", f"cmp -s /accepted /run/secrets/pw || exit 3\n{SLEEP}"],
+        command=["sh", "-c", f"{logs_in} || exit 3\n{SLEEP}"],
         replicas=1,
         secrets=[(lab.name(secret), "pw")],
-        update={"FailureAction": action, "Monitor": 5 * 10**9},
+        update=update,
+        Env=["SLOT={{.Task.Slot}}"],
         Mounts=[{"Type": "bind", "Source": str(accepted), "Target": "/accepted", "ReadOnly": True}],
+        **fields,
     )
 
 
-def _assert_recovers(lab, bridge, accepted):
+def _assert_recovers(lab, bridge, accepted, replicas=1):
     """Let the database start once the service was rolled back."""
     former = {"pw": lab.name("pw_v1")}
     eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
@@ -288,7 +305,7 @@ def _assert_recovers(lab, bridge, accepted):
     bridge.wait_for("good", 300)
     bridge.wait_for("unused", LATELY + 30)  # a crash that Swarm remembers delays it for that long
     assert lab.status(code=None)["pw"]["unused"] == [1]
-    assert lab.swarm.read(lab.name("api"), "pw") == ["present"]
+    assert lab.swarm.read(lab.name("api"), "pw") == ["present"] * replicas
 
 
 def _scale(lab: Lab, replicas: int) -> None:

@@ -527,13 +527,18 @@ def _tries_while_down(rollout: ServiceRollout, suspects: Sequence[Binding]) -> b
 
 
 def _may_be_down_for_its_rollback(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether no task stays up after a rollback from suspects that came without a rollout.
+    """Return whether no task stays up without the suspects, which came without a rollout.
 
     Nothing shows that it was running on the former values, which may have been revoked long ago.
+    A rollback that Swarm has paused leaves tasks on the suspects; those say nothing about it.
     """
-    since = rollout.context.now - RECOVERED
-    if not suspects or any(task.running and task.seen <= since for task in rollout.history.tasks):
+    if not suspects:
         return False
+    since = rollout.context.now - RECOVERED
+    suspect_ids = {binding.wanted.id for binding in suspects if binding.wanted}
+    for task in rollout.history.tasks:
+        if task.running and task.seen <= since and suspect_ids.isdisjoint(task.secret_ids):
+            return False
     return all(b.wanted and b.wanted.came_without_rollout(rollout.service.id) for b in suspects)
 
 

@@ -10,7 +10,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import By
 from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
-from tests.support.fakes.cluster import HASTY, LATE, Cluster
+from tests.support.fakes.cluster import FIRST, HASTY, LATE, Cluster
 from tests.support.fakes.store import secrets_of
 from tests.unit.decide.test_aliases import NAMES, Stack
 
@@ -118,14 +118,15 @@ def test_a_good_version_outlasts_a_database_that_starts_slowly(monkeypatch):
     assert not stack.version("db_v2").quarantines(*By)
 
 
-def deployed_while_down(value, action, name):
+def deployed_while_down(value, action, name, replicas=2):
     """Return a stack whose former value is revoked, and whose first tasks have crashed."""
     stack = Removed(timeout=60.0, bake=10.0)
     stack.rotate(value)
     stack.swarm.rejected.add("p1")
     stack.swarm.sick.add("a")
     secrets = [stack.references()[0] | {"SecretID": stack.id_of(name), "SecretName": name}]
-    stack.ids = {"a": stack.swarm.deploy("a", 2, action, secrets=secrets, Monitor=5 * 10**9)}
+    service_id = stack.swarm.deploy("a", replicas, action, secrets=secrets, Monitor=5 * 10**9)
+    stack.ids = {"a": service_id}
     while not stack.version("db_v2").quarantined:
         stack.tick()
         stack.cycle()
@@ -160,6 +161,65 @@ def test_a_revoked_former_value_does_not_acquit_a_bad_one(name, action, value, r
         assert not stack.version("db_v2").good
         assert not stack.condition.unused
         assert stack.version("db_v2").quarantined or not replicas
+
+
+@pytest.fixture
+def only_the_first_replica_is_early(monkeypatch):
+    fails = Cluster._fails  # noqa: SLF001
+
+    def fails_unless_spared(cluster, task):
+        is_spared = task["Slot"] != 1 and "p1" not in cluster._contents(task)  # noqa: SLF001
+        return fails(cluster, task) and not is_spared
+
+    monkeypatch.setattr(Cluster, "_fails", fails_unless_spared)
+
+
+@pytest.mark.parametrize("name", ["db", "db_v2"])
+@pytest.mark.parametrize("action", ["rollback", "pause", "continue"])
+@pytest.mark.parametrize(("value", "database_after"), [("p2", 0), ("p2", 20), (FIRST, 0)])
+@pytest.mark.usefixtures("only_the_first_replica_is_early")
+def test_tasks_that_outlast_the_rollback_decide_nothing(name, action, database_after, value):
+    stack = deployed_while_down(value, action, name, replicas=4)
+    stack.seconds_pass(database_after)
+    stack.swarm.sick.clear()
+    for _ in range(3):
+        stack.tick()
+    stack.seconds_pass(130)
+    if value == FIRST:
+        assert not stack.version("db_v2").good
+        assert not stack.condition.unused
+        assert stack.condition.state != State.SYNCED
+    else:
+        assert (stack.alias, stack.running()) == ("p2", ["p2"] * 4)
+        assert stack.version("db_v2").good
+
+
+@pytest.mark.parametrize("obstacle", ["pause", "vault away", "entry removed", "database away"])
+@pytest.mark.usefixtures("only_the_first_replica_is_early")
+def test_a_service_on_a_revoked_value_recovers_after_an_obstacle(obstacle):
+    stack = deployed_while_down("p2", "pause", "db_v2", replicas=4)
+    stack.seconds_pass(20)
+    configured = stack.desired
+    if obstacle != "database away":
+        stack.swarm.sick.clear()
+    if obstacle == "pause":
+        stack.ask("pause")
+    if obstacle == "entry removed":
+        stack.desired = replace(configured, secrets=())
+    stack.vault.away = obstacle == "vault away"
+    stack.seconds_pass(130)
+    # A KV version that is already mirrored needs no answer from Vault.
+    assert bool(stack.version("db_v2").good) == (obstacle == "vault away")
+
+    stack.swarm.sick.clear()
+    stack.vault.away, stack.desired = False, configured
+    if obstacle == "pause":
+        stack.ask("resume")
+    if obstacle == "database away":
+        stack.ask("retry")
+    stack.seconds_pass(130)
+    assert (stack.alias, stack.running()) == ("p2", ["p2"] * 4)
+    assert stack.version("db_v2").good
 
 
 def test_a_good_version_restarts_nothing():
