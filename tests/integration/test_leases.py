@@ -411,7 +411,7 @@ def test_postgresql_outage_costs_no_login_outside_the_outage(lab: Lab, make: Mak
 def test_leader_killed_while_issuing_leaves_one_generation(lab: Lab, make: Make) -> None:
     """Its user expires with the provisional custody, and the other bridge issues another."""
     vault, _ = lab.through_proxies()
-    leased = make(provisional_ttl="8s")
+    leased = make(default_ttl="10m", provisional_ttl="8s")
     leased.first()
     load = leased.load(replicas=2)
     leader = lab.start(within=ALONE)
