@@ -302,8 +302,12 @@ def _assert_recovers(lab, bridge, accepted, replicas=1):
     former = {"pw": lab.name("pw_v1")}
     eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
     accepted.write_text("present")
-    bridge.wait_for("good", 300)
-    bridge.wait_for("unused", LATELY + 30)  # a crash that Swarm remembers delays it for that long
+    if replicas == 1:
+        bridge.wait_for("unused", 300)
+    else:
+        # The rollback may not reach the slot that crashed, so Swarm goes on remembering the crash.
+        bridge.wait_for("good", 300)
+        bridge.wait_for("unused", LATELY + 30)
     assert lab.status(code=None)["pw"]["unused"] == [1]
     assert lab.swarm.read(lab.name("api"), "pw") == ["present"] * replicas
 
