@@ -222,6 +222,16 @@ def test_a_service_on_a_revoked_value_recovers_after_an_obstacle(obstacle):
     assert stack.version("db_v2").good
 
 
+def test_a_task_that_stays_up_on_the_former_value_is_not_risked_for_a_try(monkeypatch):
+    stack = deployed_while_down("p2", "pause", "db_v2")
+    stack.configure_rollout(timeout=90.0)  # a task has stayed up only after a minute
+    monkeypatch.setattr(Cluster, "_fails", staticmethod(lambda task: task["Slot"] == 1))
+    stack.seconds_pass(20)
+    for _ in range(130):
+        stack.seconds_pass(1)
+        assert set(stack.running()) == {"p1"}
+
+
 def test_a_good_version_restarts_nothing():
     stack = Removed()
     stack.rotate("p2")
