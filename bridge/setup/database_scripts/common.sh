@@ -103,4 +103,10 @@ refuse_what_others_own() {
   fi
 }
 
+# A client that loses its arguments would take a password for a statement.
+client --help </dev/null >"$work/help" || refuse "The client does not start: correct --client."
+grep -q -e --version "$work/help" ||
+  refuse "The client drops the arguments that this script adds to it: correct --client." \
+    "Inside sh -c, pass them on like this: sh -c 'PROGRAM \"\$@\"' client"
+
 @include client.sh@

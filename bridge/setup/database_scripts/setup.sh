@@ -2,7 +2,7 @@
 # Lets Vault create the users of the @kind@ database @database@, at @address@.
 # Review it, then run it with `vault` and the database's client logged in as administrators.
 #
-#   sh FILE --dry-run       list what would move and what would stay behind; change nothing
+#   sh FILE --dry-run       list what would change, and test the address; change nothing
 #   sh FILE                 set up, or repair after a restore; safe to repeat
 #   sh FILE --new-address   the same, for a database that was set up at another address
 #
@@ -11,6 +11,15 @@
 
 tls='@tls@'
 ca='@ca@'
+
+with_connection_fields() { "$@"; }
+connection_advice() { :; }
+login_advice() { :; }
+try_address() { :; }
+grant_rights() { :; }
+compare_rights() { :; }
+former_login() { :; }
+list_warnings() { :; }
 
 @include setup_steps.sh@
 
@@ -29,17 +38,53 @@ refuse_a_second_vault() {
     "Correct VAULT_ADDR or VAULT_NAMESPACE. If this is a copy, or that Vault is gone, add --new-address."
 }
 
-# Vault stores a connection only after it has logged in with it. A new password cures only a refused
-# login, so any other error ends the script.
-write_connection() {  # write_connection NAME USER FIELD...
+# Vault stores a connection only after it has logged in with it.
+try_connection() {  # try_connection NAME USER FIELD...
   path=$mount/config/$1 account=$2
   shift 2
   [ -z "$ca_field" ] || set -- "$@" "$ca_field"
-  printf %s "$password" | vault write "$path" "plugin_name=$plugin" "connection_url=$url" \
-    "username=$account" verify_connection=true "$@" >/dev/null 2>"$work/error" && return
-  grep -Eq "$refused_login" "$work/error" || refuse "$(cat "$work/error")" \
-    "Vault cannot log in as $account at @address@: check --address, --tls, --ca and the server's rules."
+  printf %s "$password" | with_connection_fields vault write "$path" "plugin_name=$plugin" \
+    "connection_url=$url" "username=$account" verify_connection=true "$@" >/dev/null 2>"$work/error"
+}
+
+refuse_connection() {
+  refuse "$(cat "$work/error")" "$1: check --address, --tls, --ca and the server's rules." \
+    "$(connection_advice)"
+}
+
+# A new password cures only a refused login, so any other error ends the script.
+write_connection() {
+  try_connection "$@" && return
+  grep -Eq "$refused_login" "$work/error" || refuse_connection "Vault cannot log in as $2 at @address@"
   return 1
+}
+
+name_a_probe() {
+  make_password
+  probe=probe-$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
+}
+
+# A server that refuses an unknown user has been reached, and its certificate was accepted.
+server_answered() { grep -Eq "$refused_login|${unknown_user:-$refused_login}" "$work/error"; }
+test_address() {
+  name_a_probe
+  if [ -z "$mount_type" ]; then
+    echo "Not tested: whether Vault reaches @address@, since the engine $mount/ is not enabled yet."
+    echo "  To test that too, first run: vault secrets enable -path=$mount database"
+    if try_address >"$work/error" 2>&1 || server_answered; then return; fi
+    echo "WARNING: the client cannot connect to @address@ with --tls @tls@, so Vault may fail too:"
+    { cat "$work/error"; connection_advice; } | sed 's/^/  /'
+    return
+  fi
+  if try_connection "$probe" "$probe" password=-; then
+    vault delete "$mount/config/$probe" >/dev/null
+  elif grep -q '^Code: 403' "$work/error"; then
+    echo "Not tested: whether Vault reaches @address@, since you may not write $mount/config/probe-*."
+    return
+  else
+    server_answered || refuse_connection "Vault cannot connect to @address@"
+  fi
+  echo "Tested: Vault reaches a server at @address@, with --tls @tls@."
 }
 
 vault_logs_in() {
@@ -53,8 +98,7 @@ vault_logs_in() {
 # If the client reached another server than Vault does, a new password would lock Vault out there.
 # So Vault first logs in with an account that the client has just created.
 prove_one_server() {
-  make_password
-  probe=probe-$(od -An -N6 -tx1 /dev/urandom | tr -d ' \n')
+  name_a_probe
   create_probe
   is_one_server=true
   (write_connection "$probe" "$probe" password=-) || is_one_server=false
@@ -110,6 +154,41 @@ open_session() {
   ! session_said ended
 }
 
+# A socket or a trusted host may need no password, and then shows nothing about the application's login.
+prove_login() {
+  route=address
+  if open_session; then
+    (make_password; session 0) >"$work/wrong" 2>&1 || true
+    if grep -q '^proof:in' "$work/wrong"; then
+      unproved_login="At @address@, the server lets the client in with any password."
+    else
+      echo "  $login logs in and reads, by password at @address@" >&2
+    fi
+    return
+  fi
+  unproved_login=$(sed '/^proof:/d; /^$/d' "$work/session"; login_advice)
+  route=client
+  open_session || refuse "$unproved_login" "$(sed '/^proof:/d' "$work/session")" \
+    "$login cannot log in and read, neither at @address@ nor as the client connects."
+}
+
+# compare_rights starts each line with "gained", "lost", "unknown", or "wider" for a gained right
+# that the application may use by now.
+rights() { sed -n "s/^$1 //p" "$work/rights"; }
+prove_rights() {
+  compare_rights >"$work/rights"
+  [ -s "$work/rights" ] || echo "  $login has the same rights in @database@ as @user@" >&2
+  rights unknown | sed 's/^/  rights were not compared: /' >&2
+  [ -n "$(rights gained)" ] || return 0
+  print_list "Vault's users would have these rights, which @user@ lacks:" rights gained >&2
+  if [ -z "$role_connection" ]; then  # nobody uses the role yet, and nobody should
+    vault lease revoke -sync "$proof_lease" >/dev/null
+    proof_lease=''
+    vault delete "$mount/roles/$name" >/dev/null
+  fi
+  exit 3
+}
+
 prove() {
   credential=$(vault read "$mount/creds/$name")
   proof_lease=$(issued lease_id)
@@ -118,17 +197,10 @@ prove() {
   case $login$password in '' | *[\'\"\\]*)
     refuse "Vault's credential has a quote or a backslash: remove them from its password policy." ;;
   esac
+  prove_rights
   prepare_read
-
-  # The client's own way may take no password, as with a socket. Then Vault's address is tried.
-  route=client
-  if ! open_session; then
-    first_error=$(cat "$work/session")
-    route=address
-    open_session || refuse "$first_error" "$(cat "$work/session")" \
-      "$login cannot log in and read, neither as the client connects nor at @address@."
-  fi
-  echo "  $login logs in and reads" >&2
+  unproved_login=''
+  prove_login
 
   vault lease revoke -sync "$proof_lease" >/dev/null
   proof_lease=''
@@ -188,11 +260,30 @@ report_users_without_lease() {
   for stray in $strays; do retirement_of "$stray" | sed 's/^/  /'; done
 }
 
-print_list() {  # print_list TITLE FUNCTION
-  lines=$("$2")
-  printf '\n%s\n' "$1"
+print_list() {  # print_list TITLE COMMAND...
+  title=$1
+  shift
+  lines=$("$@")
+  printf '\n%s\n' "$title"
   printf '%s\n' "${lines:-nothing}" | sed 's/^/  /; s/ => /\
       remedy: /'
+}
+
+print_if_any() {  # print_if_any TITLE COMMAND...
+  title=$1
+  shift
+  lines=$("$@")
+  [ -z "$lines" ] || print_list "$title" printf %s "$lines"
+}
+
+list_changes() {
+  echo "Vault logs in as @admin@ ($mount/config/$name), and creates a user for each credential ($mount/roles/$name)"
+  list_moves
+}
+
+report_on_the_server() {
+  print_if_any "Take care:" list_warnings
+  print_if_any "The application's former login:" former_login
 }
 
 print_next_steps() {
@@ -244,19 +335,29 @@ main() {
   "$is_repair" || refuse_a_second_vault
 
   if [ -n "$dry_run" ]; then
-    print_list "Would move:" list_moves
-    print_list "Would stay behind:" list_stays
-    printf '\n%s\n' "Vault would log in as @admin@, with $mount/config/$name and $mount/roles/$name."
+    print_list "Would change:" list_changes
+    print_list "Would not pass from @user@ to Vault's users:" list_stays
+    report_on_the_server
+    echo
+    test_address
+    echo "Not tested: the logins of @admin@ and of Vault's users, their rights, and a revocation."
     echo "Nothing was changed."
     return
   fi
   make_password
-  step "create the accounts, and grant their rights" create_accounts
-  move_objects
+  step "create the accounts that Vault needs" create_accounts
   step "connect Vault, and let it rotate its password" connect_vault
+  step "give Vault's users the rights of @user@" grant_rights
+  move_objects
   step "set up the role $mount/roles/$name" write_role
   step "prove a credential and its revocation" prove
-  print_list "Stays behind:" list_stays
+  print_list "Does not pass from @user@ to Vault's users:" list_stays
+  print_if_any "Rights that @user@ has, and Vault's users lack:" rights lost
+  print_if_any "WARNING: Vault's users have more rights than @user@. They stay, since the application may use them:" \
+    rights wider
+  print_if_any "WARNING: no login by password over the network was proved, so the application may be refused:" \
+    printf %s "$unproved_login"
+  report_on_the_server
   report_users_without_lease
   print_next_steps
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+import sys
 import threading
 import uuid
 from abc import ABC, abstractmethod
@@ -13,6 +15,7 @@ from typing import Any, ClassVar
 
 from tests.docs.pages import bash, tools
 from tests.support.certificates import Authority
+from tests.support.lab import ROOT
 from tests.support.processes import eventually, free_port
 
 Login = tuple[str, str]
@@ -54,9 +57,19 @@ class Shop(ABC):
 
     def script(self, action: str, flags: str = "", code: int = 0, options: str = "") -> str:
         """Print a script with further ``options``, and run it with ``flags``."""
+        return self._script("vault-bridge", action, flags, code, options)
+
+    def set_up_by_release_0_5_0(self, options: str = "") -> str:
+        """Run the script that this release printed, from the repository's history."""
+        self.sh(f"mkdir -p release; git -C {ROOT} archive e18580a3 bridge | tar -xC release")
+        return self._script(f"env -C release {sys.executable} -m bridge", "setup", "", 0, options)
+
+    def _script(self, program: str, action: str, flags: str, code: int, options: str) -> str:
+        if "--tls" not in options:
+            options = f"--ca {self.authority.file} {options}"
         return self.sh(
-            f"vault-bridge database {action} --kind {self.kind} --database {DATABASE} --user {USER}"
-            f" --address 127.0.0.1:{self.port} --ca {self.authority.file} --client '{self.client}'"
+            f"{program} database {action} --kind {self.kind} --database {DATABASE} --user {USER}"
+            f" --address 127.0.0.1:{self.port} --client {shlex.quote(self.client)}"
             f" {options} > {action}.sh\nsh {action}.sh {flags}",
             code,
         )
