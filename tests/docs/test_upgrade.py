@@ -22,7 +22,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(1800)]
 
-PREVIOUS = "7691b012"
+PREVIOUS = "e18580a3"
 """The commit of the release that is upgraded."""
 
 _SECRET = """\
@@ -41,7 +41,7 @@ def _image_in(commands: str) -> str:
 
 
 def _install_previous_release(site: Site) -> None:
-    """Follow that release's README, and set up a database by its manual."""
+    """Follow that release's README, and set up a database by the manual of 0.4.0."""
     release = site.folder / "release"
     release.mkdir()
     archive = subprocess.check_output(["git", "archive", PREVIOUS, "bridge", "README.md"], cwd=ROOT)
@@ -134,7 +134,7 @@ def _running_images(site: Site) -> set[str]:
 
 def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
     _, newest, *_ = sections("CHANGELOG.md").values()
-    steps, _for_mariadb = blocks(newest)
+    steps, *_ = blocks(newest)
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
