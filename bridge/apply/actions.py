@@ -12,8 +12,9 @@ from bridge.apply.aliases import IssuedValues, Switcher
 from bridge.apply.contents import Comparer, Data, holds, likeness, store, stored_files
 from bridge.apply.copies import CopyingSwarm
 from bridge.apply.dating import date_content
-from bridge.apply.earlier import version_reader
+from bridge.apply.earlier import ReadVersion, version_reader
 from bridge.apply.lease_manager import LeaseManager
+from bridge.apply.new_flaws import new_flaws
 from bridge.apply.removal import Remover
 from bridge.apply.since import since_of
 from bridge.errors import (
@@ -33,6 +34,7 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
+from bridge.model.content.flaws import described, flaws_of, warning_of
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import (
     Action,
@@ -57,7 +59,17 @@ from bridge.model.stored.verdicts import Verdict
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import scaled_to_zero, swapped
 from bridge.model.swarm.view import SwarmView, grouped
-from bridge.model.versions.labels import CONTENT, FILE, REMADE, SAME, SHAPE, SINCE, WOKEN, origin_of
+from bridge.model.versions.labels import (
+    CONTENT,
+    FILE,
+    FLAWS,
+    REMADE,
+    SAME,
+    SHAPE,
+    SINCE,
+    WOKEN,
+    origin_of,
+)
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import where
 from bridge.servers.label_writes import amend_state, write_labels, write_state
@@ -285,14 +297,31 @@ class Applier:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
             raise
+        flaws = list(flaws_of(fields, action.content, data))
+        comparer = Comparer(self._swarm, data)
+        read = version_reader(self._vault)
+        if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.holds):
+            return self._refused(action, Reason.CONTENT_DAMAGED, described(damage))
+        labels = {**action.labels, **lease_labels}
+        if warning := warning_of(flaws):
+            labels[FLAWS] = warning
+        return self._mirror(action, data, labels, comparer, read)
+
+    def _mirror(
+        self,
+        action: CreateSecret,
+        data: Data,
+        labels: dict[str, str],
+        comparer: Comparer,
+        read: ReadVersion,
+    ) -> Outcome:
+        """Store accepted content, with the labels that relate it to earlier versions."""
         if action.former and holds(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
-        comparer = Comparer(self._swarm, data)
-        labels = {**action.labels, **lease_labels, **likeness(self._swarm, action, data, comparer)}
+        labels = labels | likeness(self._swarm, action, data, comparer)
         if action.content.lease:
             labels |= self._lease_manager.place_label(action.content.lease.role)
-        read = version_reader(self._vault)
         dates = date_content(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.check.causes import refused_content
+from bridge.check.damage import DamageCheck
 from bridge.decide.resolve import resolve
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
@@ -55,8 +56,9 @@ def check_values(
     Args:
         view: The state of Vault, including the listings of the trees.
     """
+    damage = DamageCheck(vault, swarm, desired.instance, now)
     for identity, secrets in _current_versions(view, desired, now):
-        yield from _check_value(vault, identity, secrets)
+        yield from _check_value(vault, identity, secrets, damage)
     tree_secrets = _tree_secrets(view, swarm, desired, now) if desired.trees else {}
     documents = look_at_vault(vault, Units(tuple(tree_secrets)), now).paths
     for source, secrets in tree_secrets.items():
@@ -66,7 +68,7 @@ def check_values(
             continue
         _, current = source.current(document, now)
         if isinstance(current, Identity):
-            yield from _check_value(vault, current, secrets)
+            yield from _check_value(vault, current, secrets, damage)
         elif current:
             yield _hold_finding(secrets, *current)
 
@@ -161,7 +163,9 @@ def _failing_format(outline: Mapping[str, Any], content: Content) -> Format:
     return content.format
 
 
-def _check_value(vault: Vault, identity: Identity, secrets: Places) -> Iterator[Finding]:
+def _check_value(
+    vault: Vault, identity: Identity, secrets: Places, damage: DamageCheck
+) -> Iterator[Finding]:
     source = identity.source
     try:
         fields = kind_of(source).read_version(vault, identity)
@@ -179,12 +183,13 @@ def _check_value(vault: Vault, identity: Identity, secrets: Places) -> Iterator[
     for where, secret in secrets.items():
         try:
             content, _ = held_by(fields, secret.content.lease)
-            render_files(content, secret.content)
+            files = render_files(content, secret.content)
         except ContentRefused as error:
             yield _refusal_finding(error, identity, where, secret, Level.ERROR)
         else:
             message = f"the content of version {identity.version} of {source} was read, and fits"
-            yield Finding(Level.OK, where, message)
+            flawed = damage.finding(where, secret, identity, content, files)
+            yield flawed or Finding(Level.OK, where, message)
 
 
 def _refusal_finding(

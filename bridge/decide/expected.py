@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.approvals import is_ahead
+from bridge.decide.versions.damaged import is_lifted
 from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
@@ -35,9 +37,13 @@ class Expected:
     def why_unusable(self, swarm: SwarmView, vault_errors: Seen) -> str | None:
         """Return why the leader does not mirror this version; None while it still may."""
         verdict = swarm.verdicts.get(self.secret)
+        if verdict and is_lifted(verdict, self.secret, (), swarm):
+            verdict = None
         if verdict and moment(verdict.identity.created) >= moment(self.created) > 0:
             return verdict.message
         error = vault_errors.get(self.secret)
+        if error and error.reason == Reason.CONTENT_DAMAGED:
+            return None  # the leader's report may predate the approval, so only the verdict counts
         if error and (version_of(error) or 0) >= self.version:
             return error.message
         return None

@@ -11,8 +11,10 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.due import rotation_request
 from bridge.decide.versions.approvals import approval_for, for_next_generation
+from bridge.decide.versions.damaged import awaiting_approval
 from bridge.decide.versions.kept_out import rollback_keeping_out
 from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.reasons import Reason
 from bridge.model.stored.requests import NEXT_GENERATION, Approval, Do
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -55,11 +57,13 @@ class ApprovalRequest:
 
     Attributes:
         is_later: Returns whether an RFC 3339 time is after the request.
+        is_plain: Whether it names one secret and has no option. No other accepts a damaged value.
     """
 
     terms: Approval
     swarm: SwarmView
     is_later: Callable[[str], bool]
+    is_plain: bool = False
 
     def resolve(
         self,
@@ -69,7 +73,10 @@ class ApprovalRequest:
     ) -> Approval | NotApproved | None:
         """Return the approval of the version that preceded the request; None if none waits."""
         approval: Approval | NotApproved | None
-        if secret is None or document is None:
+        damaged = awaiting_approval(secret.name, self.swarm) if secret else None
+        if secret and damaged and document is None:
+            approval = self._of_new_version(secret, versions, damaged.identity)
+        elif secret is None or document is None:
             approval = approval_for(self.terms, versions, self.swarm)
         elif secret.leased:
             approval = self._of_generation(secret, versions, document)
@@ -90,13 +97,23 @@ class ApprovalRequest:
         if any(version.identity == current for version in versions):
             approval = approval_for(self.terms, versions, self.swarm)
             return approval if approval and approval.covers(current) else None
+        return self._of_new_version(secret, versions, current)
+
+    def _of_new_version(
+        self, secret: DesiredSecret, versions: Sequence[SecretVersion], current: Identity
+    ) -> Approval | NotApproved | None:
+        terms = self.terms
         verdict = self.swarm.verdicts.get(secret.name)
         if verdict and verdict.identity == current and verdict.shape == secret.content.shape:
             message = f"version {current.version} of {secret.source}: {verdict.message}"
-            return NotApproved(message, "write a corrected value first")
+            if verdict.reason != Reason.CONTENT_DAMAGED:
+                return NotApproved(message, "write a corrected value first")
+            if awaiting_approval(secret.name, self.swarm) and not self.is_plain:
+                return NotApproved(message, "correct it, or first approve it without any option")
+            terms = replace(terms, damaged=True)
         if rollback_keeping_out(current, versions, self.swarm.wishes.get(secret.name)):
             return None
-        return replace(self.terms, version=current.version, created=current.created)
+        return replace(terms, version=current.version, created=current.created)
 
     def _of_generation(
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument

@@ -20,6 +20,7 @@ from bridge.decide.status.reported import reported_findings
 from bridge.decide.status.subject import Subject, users_of, users_without
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
+from bridge.decide.versions.flaw_warnings import flaw_warnings
 from bridge.decide.versions.overdue import Age, age_of
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Chain
@@ -52,7 +53,12 @@ def summarise(
     decision = replace(
         decision,
         holds=(*decision.holds, *stored_revocation_holds(decision.holds, context.swarm)),
-        notices=(*decision.notices, *changed_contents(targets).values(), *overdue),
+        notices=(
+            *decision.notices,
+            *changed_contents(targets).values(),
+            *flaw_warnings(targets),
+            *overdue,
+        ),
     )
     reported = reported_findings(
         targets, context, decision=decision, leases=credentials.decision, aliases=aliases

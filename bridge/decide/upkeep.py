@@ -15,6 +15,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
 from bridge.decide.versions.approvals import is_spent
 from bridge.decide.versions.choose import Versions
+from bridge.decide.versions.damaged import is_lifted
 from bridge.decide.versions.marks import (
     deletion_marks,
     failing_marks,
@@ -103,16 +104,20 @@ def _verdict_notes(target: Target, context: Context) -> tuple[Chain, ...]:
     name = target.secret.name
     stored = context.swarm.verdicts.get(name)
     remembered = context.memory.verdicts.get(name)
+    if remembered and is_lifted(remembered, name, target.own, context.swarm):
+        remembered = None
     if remembered and remembered != stored and remembered.identity == target.current:
         put = {f"{REFUSED}{name}": remembered.write()}
         why = f"{name} is refused: {remembered.message}"
         return one_by_one(NoteState(name, put, {}, remembered.reason, why))
     if stored is None or target.current is None:
         return ()
-    if stored.identity == target.current and stored.shape == target.secret.content.shape:
+    why = f"{name} has something newer than what was refused"
+    if is_lifted(stored, name, target.own, context.swarm):
+        why = f"version {stored.identity.version} of {name} is approved"
+    elif stored.identity == target.current and stored.shape == target.secret.content.shape:
         return ()  # it still applies
     drop = {f"{REFUSED}{name}": stored.write()}
-    why = f"{name} has something newer than what was refused"
     return one_by_one(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
 
 

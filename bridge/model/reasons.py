@@ -168,6 +168,7 @@ class Reason(StrEnum):
     FIELD_MISSING = "FieldMissing", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
     FIELD_NOT_TEXT = "FieldNotText", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
     CONTENT_EMPTY = "ContentEmpty", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
+    CONTENT_DAMAGED = "ContentDamaged", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
     CONTENT_TOO_LARGE = "ContentTooLarge", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
     NOT_BASE64 = "NotBase64", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS
     FORMAT_CANNOT_HOLD = "FormatCannotHold", Family.CONTENT, Owner.WRITER, Alert.YES, Expiry.STAYS

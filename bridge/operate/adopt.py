@@ -14,6 +14,7 @@ from bridge.decide.trees import grow
 from bridge.decide.versions.adoption import hand_made_aliases, in_the_way, made_for, never_adopted
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.content.flaws import flaws_of, warning_of
 from bridge.model.content.payload import Concealed, render
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import DockerSecret
@@ -176,7 +177,7 @@ def _match_versions(
     copies: dict[str, DockerSecret] = {}
     for identity in readable:
         mirrored_secret = mirrored.get(identity)
-        data = _render_version(
+        data, warning = _render_version(
             vault, secret, identity, needed=identity == current and not mirrored_secret
         )
         if data is None:
@@ -184,7 +185,7 @@ def _match_versions(
         match = mirrored_secret or _first_holding(swarm, secret, unmatched, data)
         if match is None:
             if identity == current:
-                raise _mismatch_error(swarm, secret, unmatched, current, data)
+                raise _mismatch_error(swarm, secret, unmatched, current, data, warning)
             continue
         if not mirrored_secret:
             equals[match.id] = identity
@@ -210,15 +211,17 @@ def _vault_versions(
 
 def _render_version(
     vault: Vault, secret: DesiredSecret, identity: Identity, *, needed: bool
-) -> Concealed | None:
-    """Return a version's rendered content; None if it cannot be rendered or was deleted.
+) -> tuple[Concealed | None, str | None]:
+    """Return a version's content and its flaws; no content if it is deleted or does not fit.
 
     Args:
         needed: Whether to raise in those cases.
     """
     try:
         fields = kind_of(identity.source).read_version(vault, identity)
-        return None if fields is None else render(fields, secret.content)
+        if fields is not None:
+            data = render(fields, secret.content)
+            return data, warning_of(flaws_of(fields, secret.content, {"": data}))
     except VaultRefused:
         if needed:
             raise
@@ -226,7 +229,7 @@ def _render_version(
         if needed:
             message = f"version {identity.version} of {identity.source}: {error.message}"
             raise CannotAdopt(message) from None
-    return None
+    return None, None
 
 
 def _first_holding(
@@ -252,6 +255,7 @@ def _mismatch_error(
     hand_made: Sequence[DockerSecret],
     current: Identity,
     data: Concealed,
+    flaws: str | None,
 ) -> CannotAdopt:
     """Return the error for differing content, with a hint if only a trailing newline differs."""
     version_text, value = f"version {current.version} of {current.source}", data.reveal()
@@ -271,7 +275,8 @@ def _mismatch_error(
                 hint=f"`trailing_newline: {key}` makes them equal",
             )
     names = ", ".join(docker_secret.name for docker_secret in hand_made)
+    cause = f": {flaws}" if flaws else ", so services would be rolled to it"
     return CannotAdopt(
-        f"{version_text} is none of {names}, so services would be rolled to it",
+        f"{version_text} is none of {names}{cause}",
         hint="write the value that services use now to Vault, and repeat this",
     )

@@ -29,6 +29,7 @@ from bridge.decide.versions.commands import (
     lifted,
 )
 from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.damaged import awaiting_approval
 from bridge.decide.versions.kept_out import unmirrored_writes
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import holder_of
@@ -316,7 +317,8 @@ class Operator:
     ) -> str:
         """Let the newest version roll although it touches more services than ``limits`` allow.
 
-        Without a name, approve the newest versions of all secrets.
+        Without a name, approve the newest versions of all secrets. With a name and no option, also
+        accept a value that looks damaged.
 
         Args:
             all_waves: Also exempt all services from waiting for earlier waves.
@@ -325,8 +327,16 @@ class Operator:
         Raises:
             WishRefused: Nothing waits for an approval.
         """
-        self._require_something_to_pass(name, all_waves=all_waves, outside_windows=outside_windows)
+        is_plain = bool(name) and not (all_waves or outside_windows)
+        if not is_plain:
+            self._require_something_to_pass(
+                name, all_waves=all_waves, outside_windows=outside_windows
+            )
         view, fresh = self._read_both(name)
+        # Without a limit it can mean nothing else, even if no poll has seen the value yet.
+        is_for_damage = is_plain and self._desired.max_services is None
+        if is_for_damage and not self._may_be_damaged(name, view, fresh):
+            self._require_something_to_pass(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
             created="",
@@ -335,10 +345,15 @@ class Operator:
             by=self._by,
             all_waves=all_waves,
             outside_windows=outside_windows,
+            damaged=is_for_damage,
         )
-        request = ApprovalRequest(terms=terms, swarm=view, is_later=self._is_later)
+        request = ApprovalRequest(
+            terms=terms, swarm=view, is_later=self._is_later, is_plain=is_plain
+        )
         approvals = self._approvals(name, request, fresh)
         unchecked = self._unchecked(name, view, fresh, "a newer write there needs another approval")
+        if not name:
+            unchecked += self._damaged_lines(view)
         if not approvals:
             is_leased = any(s.name == name and s.leased for s in self._secrets(view))
             hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
@@ -357,6 +372,20 @@ class Operator:
         ]
         return "\n".join((*lines, *unchecked, *warnings))
 
+    def _may_be_damaged(self, name: str, view: SwarmView, fresh: FreshPaths) -> bool:
+        """Return whether a secret has a version that is held as damaged, or is yet to be read."""
+        versions = view.mirrors_of(self._desired.instance, name)
+        path = _kv_path(versions)
+        document = fresh.documents.get(path) if path else None
+        return bool(awaiting_approval(name, view) or unmirrored_writes(document, versions))
+
+    def _damaged_lines(self, view: SwarmView) -> list[str]:
+        return [
+            f"{name} looks damaged, and needs {self._spelling.command('approve', name)}."
+            for name in sorted(view.verdicts)
+            if awaiting_approval(name, view)
+        ]
+
     def _require_something_to_pass(
         self, name: str, *, all_waves: bool, outside_windows: bool
     ) -> None:
@@ -367,6 +396,8 @@ class Operator:
             raise WishRefused(f"{for_windows} is for one secret", hint="name it")
         if self._desired.max_services is not None or all_waves or (outside_windows and has_windows):
             return
+        if not name and (damaged := self._damaged_lines(self._read_swarm())):
+            raise WishRefused("a damaged value is approved only by name", hint=" ".join(damaged))
         message = "nothing waits for approval: there is no `limits.max_services`"
         if outside_windows:
             raise WishRefused(f"{message}, and no `rollout.windows`")
@@ -618,6 +649,11 @@ def _effects_of_forget(
 
 def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: Spelling) -> str:
     line = f"Version {approval.version} of {name} may be rolled"
+    verdict = awaiting_approval(name, view)
+    if verdict and approval.covers(verdict.identity):
+        line += f", although {encode.line(verdict.message)}"
+    elif approval.damaged:
+        line += ", even if it looks damaged"
     if approval.outside_windows:
         line += ", even while the windows are closed"
     if pause := pause_of(view.pauses, name):

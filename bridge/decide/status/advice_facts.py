@@ -18,6 +18,7 @@ from bridge.decide.versions.approvals import approval_for
 from bridge.decide.versions.cautions import retry_moves_a_service
 from bridge.decide.versions.commands import former_of, is_rolled_back
 from bridge.decide.versions.content_change import cannot_resync
+from bridge.decide.versions.kept_out import rollback_keeping_out
 from bridge.decide.versions.target import Target
 from bridge.model.advice.step import (
     ALIAS,
@@ -58,11 +59,15 @@ def advice_facts(subject: Subject, swarm: SwarmView) -> AdviceFacts:
     if target is None:
         return NO_ADVICE
     is_gated = any(hold.reason.family == Family.GATE for hold in subject.lasting_holds())
-    approvals = _futile_approvals(target, swarm) if is_gated else ()
+    approvals = set(_futile_approvals(target, swarm)) if is_gated else set()
+    if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
+        approvals.discard("approve")
+        if target.current and rollback_keeping_out(target.current, target.mirrors):
+            approvals.add("approve")
     return AdviceFacts(
         pause=next((name for name in ("", subject.name) if name in swarm.pauses), None),
         held_by=tuple(dict.fromkeys(hold.reason for _, hold in subject.holds_on_failing())),
-        futile=_shared_set(*_futile_commands(target, swarm), *approvals),
+        futile=_shared_set(*_futile_commands(target, swarm), *sorted(approvals)),
         configured=_shared_set(*configured_keys(target.secret)),
     )
 

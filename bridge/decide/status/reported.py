@@ -18,6 +18,7 @@ _WARNINGS = {
     Reason.OVERDUE: Rank.OVERDUE,
     Reason.LEASE_UNSTABLE: Rank.LEASE_UNSTABLE,
     Reason.CONTENT_CHANGED: Rank.CONTENT_CHANGED,
+    Reason.CONTENT_DAMAGED: Rank.CONTENT_DAMAGED,
 }
 """The notices that a status shows. Others are only for the log, or belong to one service."""
 

@@ -49,6 +49,7 @@ def with_earlier(approval: Approval, earlier: Approval | None) -> Approval:
         approval,
         all_waves=approval.all_waves or earlier.all_waves,
         outside_windows=approval.outside_windows or earlier.outside_windows,
+        damaged=approval.damaged or earlier.damaged,
     )
 
 

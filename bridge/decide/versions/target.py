@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from bridge.decide.versions.damaged import is_lifted, predecessors
 from bridge.decide.versions.kept_out import quarantine_labels, rollback_keeping_out
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose, effective_deletion, withheld
@@ -457,7 +458,7 @@ def _creation(
     """
     secret = target.secret
     verdict = refusal(secret, current, swarm, memory)
-    if verdict:
+    if verdict and not is_lifted(verdict, secret.name, target.own, swarm):
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _hold(secret, verdict.reason, message)
 
@@ -465,7 +466,9 @@ def _creation(
     for docker_name in names_of(secret.stem, current, remade):
         holder = name_holder(secret, docker_name, instance, swarm)
         if holder is None:
-            return _create_action(target, current, docker_name, instance)
+            action = _create_action(target, current, docker_name, instance)
+            earlier = predecessors(secret.name, current, target.own, swarm)
+            return replace(action, predecessors=earlier)
         if not _is_own(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret

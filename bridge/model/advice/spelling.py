@@ -13,7 +13,7 @@ class Spelling(Enum):
     SHELL = auto()
     VAULT = auto()
 
-    def command(self, command: Literal["resume", "retry"], secret: str = "") -> str:
+    def command(self, command: Literal["approve", "resume", "retry"], secret: str = "") -> str:
         """Return a command in backticks; without a secret, it is for all."""
         if self is Spelling.VAULT:
             return f"`command={command} secret={secret}`" if secret else f"`command={command}`"

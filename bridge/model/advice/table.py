@@ -132,6 +132,10 @@ _OF_WRITERS: Mapping[Reason, Steps] = {
         Step("correct the template; `tojson` prints lists and maps"),
     ),
     Reason.CONTENT_EMPTY: (Step("write a value", Write(corrects=True)), _TEMPLATE),
+    Reason.CONTENT_DAMAGED: (
+        _CORRECT,
+        Step("approve it", Command("approve"), when="the value is meant to be so"),
+    ),
     Reason.CONTENT_TOO_LARGE: (
         Step("write a smaller value", Write(corrects=True)),
         Step("split it into several secrets"),

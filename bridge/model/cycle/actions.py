@@ -69,6 +69,7 @@ class CreateSecret:
         kept: The Docker secrets that stand in for files of those versions, each with its file name.
         preceding: The newest earlier version; None for the first version and for a ``resync`` copy.
         unmirrored: The Vault versions between ``preceding`` and this one, newest first.
+        predecessors: The version is refused if it has a flaw that none of these has.
     """
 
     secret: str
@@ -86,6 +87,7 @@ class CreateSecret:
     kept: tuple[tuple[str, StoredFile], ...] = ()
     preceding: SecretVersion | None = field(default=None, repr=False, compare=False)
     unmirrored: tuple[Identity, ...] = ()
+    predecessors: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
 
     @property
     def summary(self) -> str:

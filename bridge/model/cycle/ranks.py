@@ -181,6 +181,7 @@ class Rank(IntEnum):
         "Each is replaced, but that restarts services.",
     )
     CONTENT_CHANGED = ("the configuration describes other content", "The next version settles it.")
+    CONTENT_DAMAGED = ("the first value looks damaged", "It may be a placeholder.")
     VERSION_REMOVED = ("somebody has removed a version", "Services do not need it now.")
     MAY_EXPIRE = (
         "Vault is away, the expiry is unknown, and no service fails",

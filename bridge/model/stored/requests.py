@@ -202,6 +202,7 @@ class Approval:
         by: As for ``OperatorRequest``.
         all_waves: Whether services may start without waiting for earlier waves.
         outside_windows: Whether the version passes closed ``rollout.windows``.
+        damaged: Whether the version is mirrored even if it looks damaged.
     """
 
     version: int
@@ -211,6 +212,7 @@ class Approval:
     by: str = ""
     all_waves: bool = False
     outside_windows: bool = False
+    damaged: bool = False
 
     def covers(self, identity: Identity) -> bool:
         """Return whether the approval applies to this version."""
@@ -223,6 +225,7 @@ class Approval:
         """Return the label's value."""
         raw = {"version": self.version, "created": self.created, "at": self.at, "why": self.why}
         flags = {"all_waves": self.all_waves, "outside_windows": self.outside_windows}
+        flags["damaged"] = self.damaged
         return json.dumps(raw | _by_entry(self.by) | {k: True for k, on in flags.items() if on})
 
     @classmethod
@@ -240,6 +243,7 @@ class Approval:
                 by=str(raw.get("by", "")),
                 all_waves=bool(raw.get("all_waves")),
                 outside_windows=bool(raw.get("outside_windows")),
+                damaged=bool(raw.get("damaged")),
             )
         except (ValueError, KeyError, TypeError):
             return None

@@ -36,6 +36,7 @@ from bridge.model.versions.labels import (
     END_ASKED,
     FAILED,
     FILE,
+    FLAWS,
     GOOD,
     REMADE,
     REQUESTED,
@@ -100,6 +101,7 @@ class SecretVersion:
         unchanged: Ids of earlier versions' Docker secrets that services may keep instead, because
             their bytes equal the same file of this version (``rollout.on_unchanged``).
         dated: The content dates from its label, if it has one: see ``content_dates``.
+        flaws: The signs of damage with which it was mirrored, as a message.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
@@ -142,6 +144,7 @@ class SecretVersion:
     parts: Mapping[str, StoredFile] = field(default_factory=dict)
     unchanged: frozenset[str] = frozenset()
     dated: ContentDates | None = None
+    flaws: str | None = None
     aliased: str = ""
     in_aliases: Mapping[str, StoredFile] = field(default_factory=lambda: _EMPTY_MAP)
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
@@ -577,6 +580,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         parts=read_parts(labels) if FILE in labels else _EMPTY_MAP,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
+        flaws=labels.get(FLAWS),
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )

@@ -223,6 +223,8 @@ def _only_shows(step: Step) -> bool:
 
 def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
     """Return whether services stay on a value that its writer may take for replaced."""
+    if cause == Reason.CONTENT_DAMAGED and condition.state == State.SYNCED:
+        return False  # the warning is about a first value
     is_bad = cause.family in (Family.FAILED, Family.CONTENT) or cause == Reason.SET_ASIDE
     has_former = condition.running_version is not None and not condition.lost
     return is_bad and has_former and not condition.unrevoked

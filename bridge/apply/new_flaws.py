@@ -1,0 +1,61 @@
+"""Finds the flaws that a version brings, as opposed to those that services already live with."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from bridge.apply.earlier import ReadVersion
+from bridge.errors import VaultRefused
+from bridge.model.content.flaws import Flaw, Sign
+from bridge.model.stored.docker_secret import StoredFile
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def new_flaws(
+    flaws: Iterable[Flaw],
+    fields: Mapping[str, object],
+    predecessors: Sequence[SecretVersion],
+    read: ReadVersion,
+    holds: Callable[[StoredFile, str], bool],
+) -> list[Flaw]:
+    """Return the flaws that no predecessor had; none without one. Raises ``VaultError``.
+
+    Args:
+        holds: Returns whether a Docker secret has the bytes of a file of the new version.
+    """
+    remaining = list(flaws) if predecessors else []
+    for version in predecessors:
+        stored = version.available
+        remaining = [
+            f for f in remaining if not (f.file in stored and holds(stored[f.file], f.file))
+        ]
+        if remaining:
+            former = _fields_of(version, read)
+            remaining = [flaw for flaw in remaining if _is_new(flaw, fields, former, version)]
+    return remaining
+
+
+def _fields_of(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
+    if version.identity.by_hand or version.identity.source.leased:
+        return None
+    try:
+        return read(version.identity)
+    except VaultRefused:
+        return None  # it is deleted, or its path has left the policy
+
+
+def _is_new(
+    flaw: Flaw,
+    fields: Mapping[str, object],
+    former: Mapping[str, object] | None,
+    predecessor: SecretVersion,
+) -> bool:
+    """Return whether a flaw of a changed file is part of that change."""
+    if flaw.field is None:
+        return True
+    if flaw.sign == Sign.EMPTY:
+        return bool(former and former.get(flaw.field))  # only if it is known to have had a value
+    if former is not None:
+        return former.get(flaw.field) != fields[flaw.field]
+    # Without Vault's copy, the label shows whether that field had the flaw before.
+    return flaw.is_raw or flaw.text not in (predecessor.flaws or "")

@@ -1,0 +1,64 @@
+"""Reports a value that looks damaged: as an error if the bridge holds it, else as a warning."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cache, partial
+
+from bridge.apply.contents import Comparer, Data
+from bridge.apply.earlier import version_reader
+from bridge.apply.new_flaws import new_flaws
+from bridge.check.causes import refused_content
+from bridge.decide.versions.damaged import predecessors
+from bridge.errors import Exit, SwarmError, VaultError
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.advice.words import in_words
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.content.flaws import described, flaws_of, warning_of
+from bridge.model.reasons import Reason
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.versions.source import Identity
+from bridge.observe.swarm.read import look_at_swarm
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
+
+
+class DamageCheck:
+    """Judges values as the bridge does. It reads the swarm once, and only if one has a flaw."""
+
+    def __init__(self, vault: Vault, swarm: Swarm, instance: str, now: float) -> None:
+        self._vault = vault
+        self._swarm = swarm
+        self._instance = instance
+        self._read_swarm = cache(partial(look_at_swarm, swarm, instance, now))
+
+    def finding(
+        self,
+        where: str,
+        secret: DesiredSecret,
+        identity: Identity,
+        fields: Mapping[str, object],
+        files: Data,
+    ) -> Finding | None:
+        """Return the finding on a version's flaws; None if it has none worth a word."""
+        flaws = list(flaws_of(fields, secret.content, files))
+        if not flaws:
+            return None
+        damage = []
+        with suppress(SwarmError, VaultError):  # other checks report these
+            view = self._read_swarm()
+            versions = view.mirrors_of(self._instance, secret.name)
+            earlier = predecessors(secret.name, identity, versions, view)
+            holds = Comparer(self._swarm, files).holds
+            damage = new_flaws(flaws, fields, earlier, version_reader(self._vault), holds)
+
+        reason = Reason.CONTENT_DAMAGED
+        subject = f"{reason}: version {identity.version} of {identity.source}"
+        if damage:
+            steps = in_words(USUAL_STEPS[reason], secret.name)
+            message = f"{subject}: {described(damage)}; {steps}"
+            cause = refused_content(secret.name, reason)
+            return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
+        warning = warning_of(flaws)
+        return Finding(Level.WARNING, where, f"{subject}: {warning}") if warning else None

@@ -1,0 +1,88 @@
+"""Finds the visible signs that a value was damaged on its way into Vault.
+
+Vault stores text, so its client turns the invalid bytes of a binary file into U+FFFD. An unset
+shell variable leaves a lone newline, or nothing. Each may also be meant, so an approval passes it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from enum import Enum
+
+from bridge.model.configuration.desired import Content, Format
+from bridge.model.content.payload import Concealed, fields_used
+
+_MOST_NAMED = 5
+_LONGEST_NAME = 80
+
+
+class Sign(Enum):
+    """A sign of damage. The value completes a sentence about a field or a file."""
+
+    REPLACED = "has U+FFFD in place of bytes that were not UTF-8"
+    BLANK = "is only white space, as from an unset variable"
+    EMPTY = "has become empty, as from an unset variable"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Flaw:
+    """One sign of damage in one file of a version.
+
+    Attributes:
+        field: None if only the rendered file shows it.
+        is_raw: Whether the file is that field alone.
+    """
+
+    sign: Sign
+    file: str
+    field: str | None = None
+    is_raw: bool = False
+
+    @property
+    def text(self) -> str:
+        """The cause, which names a field and quotes no value."""
+        if self.field is None:
+            subject = f"the file {self.file}" if self.file else "the content"
+        else:
+            subject = f"the field {self.field[:_LONGEST_NAME]!r}"
+        text = f"{subject} {self.sign.value}"
+        if self.sign == Sign.REPLACED and self.is_raw:
+            text += " (a binary value needs base64 in Vault, and `decode: base64`)"
+        return text
+
+
+def flaws_of(
+    fields: Mapping[str, object], content: Content, files: Mapping[str, Concealed]
+) -> Iterator[Flaw]:
+    """Yield the flaws of the rendered files, and of the fields that they use."""
+    signs = {name: sign for name in sorted(fields) if (sign := _sign_in(fields[name]))}
+    for file, file_content in content.by_file.items():
+        used = fields_used(file_content) if signs else None
+        names = [name for name in signs if used is None or name in used]
+        is_raw = file_content.format == Format.RAW
+        for name in names:
+            yield Flaw(sign=signs[name], file=file, field=name, is_raw=is_raw)
+        if files[file].reveal().isspace() and not (is_raw and names):
+            yield Flaw(sign=Sign.BLANK, file=file)  # as after `echo "$UNSET" | base64`
+
+
+def _sign_in(value: object) -> Sign | None:
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    if not text:
+        return Sign.EMPTY
+    if text.isspace():
+        return Sign.BLANK
+    return Sign.REPLACED if "\N{REPLACEMENT CHARACTER}" in text else None
+
+
+def described(flaws: Iterable[Flaw]) -> str:
+    """Return the first few causes as one message."""
+    texts = list(dict.fromkeys(flaw.text for flaw in flaws))
+    return "; ".join(texts[:_MOST_NAMED])
+
+
+def warning_of(flaws: Iterable[Flaw]) -> str | None:
+    """Return the warning about a version that is not held. An empty field alone is common."""
+    return described(flaw for flaw in flaws if flaw.sign != Sign.EMPTY) or None
