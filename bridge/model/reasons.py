@@ -181,6 +181,7 @@ class Reason(StrEnum):
     LABEL_NOT_ALLOWED = "LabelNotAllowed", Family.NOT_GIVEN, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     LABEL_MISTAKEN = "LabelMistaken", Family.NOT_GIVEN, Owner.SERVICE, Alert.YES, Expiry.STAYS
     SERVICE_BUSY = "ServiceBusy", Family.OTHER, Owner.SERVICE, Alert.NO, Expiry.STAYS
+    RELEASE_FAILED = "ReleaseFailed", Family.OTHER, Owner.SERVICE, Alert.YES, Expiry.STAYS
     TARGET_TAKEN = "TargetTaken", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     FIELDS_SHARED = "FieldsShared", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS
     TEMPLATING_ENDS = "TemplatingEnds", Family.OTHER, Owner.BRIDGE, Alert.YES, Expiry.STAYS

@@ -297,6 +297,17 @@ _OF_SERVICES: Mapping[Reason, Steps] = {
         Step("wait for that update", Wait()),
         Step("roll it back", Shell(("docker", "service", "rollback", SERVICE))),
     ),
+    Reason.RELEASE_FAILED: (
+        Step("see why the release fails", _LOGS),
+        Step(
+            "roll it back",
+            Shell(("docker", "service", "rollback", SERVICE)),
+            when="it was the service's latest change",
+            then=True,
+        ),
+        Step("deploy a release that works"),
+        Step("resume it with the held value", Command("retry"), when="it needs that value"),
+    ),
     Reason.DRIFTED: (
         replace(GIVE_ALIAS, when="deploys of a stack do that"),
         _NAME_ALIAS,
