@@ -68,7 +68,7 @@ def test_no_password_is_in_arguments_files_or_output(shop):
     if shop.kind == "postgresql":
         shop.environ["PGOPTIONS"] = "-c log_statement=all"
     password = shop.script("leave", "2>>output").strip()
-    assert re.fullmatch(r"Pw-\w{40}", password)
+    assert re.fullmatch(r"Pw-[0-9a-f]{40}-QZXKqzxk-2947_", password)
     shop.serve((f"{DATABASE}_static", password))
     assert "rotate-root" in (shop.folder / "arguments").read_text()
     shop.sh("grep -rlE 'Pw-[0-9a-f]{40}' .", code=1)

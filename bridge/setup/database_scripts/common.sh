@@ -22,7 +22,7 @@ contains() { case $1 in *"$2"*) return 0 ;; *) return 1 ;; esac; }
 make_password() {
   password=$(od -An -N20 -tx1 /dev/urandom | tr -d ' \n')
   [ ${#password} = 40 ] || refuse "/dev/urandom gave no password."
-  password=Pw-$password  # for servers that require each class of characters
+  password=Pw-$password-QZXKqzxk-2947_  # for servers that require several of each class of characters
 }
 
 done_steps='' current_step='checks, which change nothing' proof_lease=''
