@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 import shlex
 from importlib import resources
@@ -43,6 +44,7 @@ def _values(options: ScriptOptions) -> dict[str, str]:
         "client": shlex.quote(options.client or options.server.client),
         "mount": options.mount or "",
         "name": name,
+        "user_prefix": f"v-{name[:8]}-{hashlib.sha256(name.encode()).hexdigest()[:4]}",
         "owner": f"{name}_owner",
         "admin": name + ADMIN_SUFFIX,
         "static": f"{name}_static",

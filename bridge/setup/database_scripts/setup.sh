@@ -20,6 +20,8 @@ grant_rights() { :; }
 compare_rights() { :; }
 former_login() { :; }
 list_warnings() { :; }
+why_no_login() { :; }
+dsn_note() { :; }
 
 @include setup_steps.sh@
 
@@ -66,12 +68,19 @@ name_a_probe() {
 
 # A server that refuses an unknown user has been reached, and its certificate was accepted.
 server_answered() { grep -Eq "$refused_login|${unknown_user:-$refused_login}" "$work/error"; }
+report_rules() {
+  ! grep -Eq "$refused_login" "$work/error" || return 0
+  print_if_any "WARNING: the server's rules refuse a new user. Unless they already let Vault's users in:" connection_advice
+}
 test_address() {
   name_a_probe
   if [ -z "$mount_type" ]; then
     echo "Not tested: whether Vault reaches @address@, since the engine $mount/ is not enabled yet."
     echo "  To test that too, first run: vault secrets enable -path=$mount database"
-    if try_address >"$work/error" 2>&1 || server_answered; then return; fi
+    if try_address >"$work/error" 2>&1 || server_answered; then
+      report_rules
+      return
+    fi
     echo "WARNING: the client cannot connect to @address@ with --tls @tls@, so Vault may fail too:"
     { cat "$work/error"; connection_advice; } | sed 's/^/  /'
     return
@@ -85,13 +94,14 @@ test_address() {
     server_answered || refuse_connection "Vault cannot connect to @address@"
   fi
   echo "Tested: Vault reaches a server at @address@, with --tls @tls@."
+  report_rules
 }
 
 vault_logs_in() {
   [ -n "$details" ] || set -- "$@" "allowed_roles=$name"
-  # The time in a user's name finds its lease. MySQL allows 32 characters.
+  # The time in a user's name finds its lease, and the hash tells long names apart. MySQL allows 32 characters.
   contains "$details" username_template: ||
-    set -- "$@" 'username_template=v-{{.RoleName | truncate 8}}-{{random 10}}-{{unix_time}}'
+    set -- "$@" 'username_template=v-{{.RoleName | truncate 8}}-{{.RoleName | sha256 | truncate 4}}{{random 6}}-{{unix_time}}'
   write_connection "$name" '@admin@' "$@"
 }
 
@@ -134,7 +144,8 @@ write_role() {
     [ -n "$fields" ] || return 0
   fi
   for field in $fields; do
-    "$field" | sed '/^ *--/d; /^\/\//d' >"$work/$field"
+    "$field" >"$work/commented"
+    sed '/^ *--/d; /^\/\//d' "$work/commented" >"$work/$field"
     set -- "$@" "$field=@$work/$field"
   done
   vault write "$mount/roles/$name" "db_name=$name" "$@" >/dev/null
@@ -168,8 +179,13 @@ prove_login() {
   fi
   unproved_login=$(sed '/^proof:/d; /^$/d' "$work/session"; login_advice)
   route=client
-  open_session || refuse "$unproved_login" "$(sed '/^proof:/d' "$work/session")" \
+  if open_session; then return; fi
+  # The present user may be limited to other hosts, and so is Vault's.
+  limit=$(why_no_login)
+  [ -n "$limit" ] || refuse "$unproved_login" "$(sed '/^proof:/d' "$work/session")" \
     "$login cannot log in and read, neither at @address@ nor as the client connects."
+  unproved_login=$limit
+  revoked='the user is gone or locked; no open session was tested'
 }
 
 # compare_rights starts each line with "gained", "lost", "unknown", or "wider" for a gained right
@@ -178,7 +194,7 @@ rights() { sed -n "s/^$1 //p" "$work/rights"; }
 prove_rights() {
   compare_rights >"$work/rights"
   [ -s "$work/rights" ] || echo "  $login has the same rights in @database@ as @user@" >&2
-  rights unknown | sed 's/^/  rights were not compared: /' >&2
+  rights unknown | sed 's/^/  rights not compared: /' >&2
   [ -n "$(rights gained)" ] || return 0
   print_list "Vault's users would have these rights, which @user@ lacks:" rights gained >&2
   if [ -z "$role_connection" ]; then  # nobody uses the role yet, and nobody should
@@ -199,7 +215,7 @@ prove() {
   esac
   prove_rights
   prepare_read
-  unproved_login=''
+  unproved_login='' revoked='its open session is unusable, and its login is refused'
   prove_login
 
   vault lease revoke -sync "$proof_lease" >/dev/null
@@ -213,7 +229,7 @@ prove() {
   if session_said in || contains "$users" "$login"; then
     refuse "$login still logs in after its revocation." "$advice"
   fi
-  echo "  revoked: its open session is unusable, and its login is refused" >&2
+  echo "  revoked: $revoked" >&2
 }
 
 # --- the report ---
@@ -300,7 +316,7 @@ The template needs the address at which the application reaches the database.
       rotate_on: {mount: secret, path: rotate/$name}
       rotate_every: 7d
       grace: 30s
-
+$(dsn_note)
 Next:
   vault-bridge policy --commands | sh
   vault-bridge deploy
