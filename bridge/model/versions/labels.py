@@ -58,6 +58,7 @@ BLOCKED = f"{PREFIX}blocked."
 SEALED = f"{PREFIX}sealed."
 DEPLOY = f"{PREFIX}deploy."
 CHOSEN = f"{PREFIX}chosen."
+WAS_UP = f"{PREFIX}was_up."
 REFUSED = f"{PREFIX}refused."
 TROUBLE = f"{PREFIX}trouble."
 LEASE = f"{PREFIX}lease"
@@ -188,4 +189,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP)
