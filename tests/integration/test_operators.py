@@ -35,7 +35,10 @@ def test_rollback_lasts_until_a_newer_version(lab: Lab) -> None:
     lab.vault.stop()
     try:
         name = lab.name("db")
-        assert "version 2" in lab.cli("rollback", name, "--reason", "it leaks", "--wait")
+        assert "--to 2" in _error(lab, 3, "rollback", name)  # it was declared unused
+        assert "version 2" in lab.cli(
+            "rollback", name, "--to", "2", "--reason", "it leaks", "--wait"
+        )
         assert _read(lab) == {values[1]}
         lab.cli("rollback", name, "--to", "1", "--wait")
         assert _read(lab) == {values[0]}

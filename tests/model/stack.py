@@ -221,8 +221,11 @@ class Stack(Promises):
         }
         if not names <= self._before_cycle.keys() or self.is_unfit(former):
             return
-        assert not {"", secret} & self.look().pauses.keys(), f"{name} is switched in a pause"
         version = self._secrets[self.alias_of[after["ID"]]]
+        has_failed = any(label.startswith(f"{PREFIX}aside.") for label in _labels(former))
+        if has_failed and self.look().mirror_by_id[version["ID"]].rolled_back:
+            return  # it follows a service that has failed on an operator's target
+        assert not {"", secret} & self.look().pauses.keys(), f"{name} is switched in a pause"
         mapped = {
             mapping.service
             for configured in self.desired.secrets

@@ -88,7 +88,7 @@ EVENTS = ("write", "two writes", "deletion", "deleted write", "write after", "se
 
 # For each event: the exit code with --wait, and the version that the services end on.
 COMMANDS = {
-    ("good", "rollback db"): ((0, 2), (0, 2), (0, 1), (0, 2), (3, 3), (0, 1)),
+    ("good", "rollback db"): ((0, 2), (0, 2), (0, 1), (0, 2), (3, 3), (3, 3)),
     ("good", "rollback db --to 2"): ((0, 2), (0, 2), (0, 2), (0, 2), (3, 3), (0, 2)),
     ("good", "rollback db --to 1"): ((0, 1), (0, 1), (0, 1), (0, 1), (3, 3), (0, 1)),
     ("first", "rollback db"): ((0, 1), (0, 1), (3, 1), (0, 1), (3, 2), (3, 2)),
