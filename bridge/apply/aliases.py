@@ -88,7 +88,10 @@ class Switcher:
         creation.
         """
         spec = self._swarm.secret(action.version.id)["Spec"]
-        if not (spec.get("Labels") or {}).keys().isdisjoint((ASIDE, UNUSED, RETIRING)):
+        marks = {UNUSED, RETIRING}
+        if not action.version.rolled_back:  # else services have returned to it all the same
+            marks.add(ASIDE)
+        if not marks.isdisjoint(spec.get("Labels") or {}):
             return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")
         data = self._confirmed_value(action) if action.creates else {}
         if data is None:

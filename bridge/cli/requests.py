@@ -83,6 +83,7 @@ def _command_callback(
         options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **arguments: Any
     ) -> None:
         from bridge.operate.fresh_read import read_through_leader
+        from bridge.operate.own_read import read_even_without_leader
         from bridge.operate.requests import Operator
         from bridge.runtime.clock import Clock
         from bridge.runtime.processes import this_account
@@ -91,6 +92,8 @@ def _command_callback(
         configuration, desired, docker = _load_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
             read_vault = partial(read_through_leader, swarm, desired.instance, Clock())
+            if back and configuration and arguments["to"] is None:
+                read_vault = partial(read_even_without_leader, swarm, configuration, Clock())
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
             summary = make_request(operator, **arguments)
             if not options.as_json:
@@ -251,8 +254,8 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     "--to",
     metavar="N",
     callback=version_or_name,
-    help="Rollback target: a version, or a Docker secret's name. Default: the previous"
-    " version, or an earlier one if a service has failed on that, or it was deleted before it"
+    help="Rollback target: a version, or a Docker secret's name. Default: the last version with"
+    " other content, or an earlier one if a service has failed on that, or it was deleted before it"
     " became good.",
 )
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
@@ -260,8 +263,8 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
 
     They stay there until the next write to Vault, or until `resume`. A write just before the
     command counts as the newest version, and is set aside. Without `--to`, each further `rollback`
-    goes back one version more. It warns of a version that was declared unused, and returns to a
-    destroyed one only with `--to`. Needs only the swarm.
+    goes back one value more. It warns of a version that was declared unused. It needs `--to` for
+    such a version if Vault cannot be read, and always for a destroyed one. Needs only the swarm.
     """
     return operator.rollback(name, to, reason)
 

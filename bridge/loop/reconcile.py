@@ -283,7 +283,14 @@ class Reconciler:
     def _act(self, cycle: Cycle, *, vault: bool) -> Step:
         """Finish a cycle in which this bridge leads."""
         read = partial(read_versions, self._wiring.vault)
-        answer_commands(self._wiring.swarm, cycle.resolved.desired, cycle.world, read, self._clock)
+        answer_commands(
+            self._wiring.swarm,
+            cycle.resolved.desired,
+            cycle.world,
+            read,
+            self._clock,
+            vault=self._wiring.vault,
+        )
 
         # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
         if self._answer_requests(cycle.world, fresh=vault or is_written(cycle.due)):

@@ -23,8 +23,10 @@ from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Source
+from bridge.operate.unchanged_writes import with_comparison
 from bridge.servers.label_writes import amend_state
 from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
 
 TIMEOUT = 15.0
 """Seconds that a command waits for the leader. An incident must not wait for one that is stuck."""
@@ -83,8 +85,14 @@ def answer_commands(
     world: World,
     read: Callable[[Source], KvDocument],
     clock: Callable[[], float],
+    *,
+    vault: Vault | None = None,
 ) -> None:
-    """Make the reads that commands wait for. If a write fails, the next cycle tries again."""
+    """Make the reads that commands wait for. If a write fails, the next cycle tries again.
+
+    Args:
+        vault: Reads the values of new writes, to compare them.
+    """
 
     def read_unless_hung(path: Source) -> KvDocument:
         latest = world.vault.at(path)
@@ -96,6 +104,9 @@ def answer_commands(
         label = f"{READ}{key}"
         if question.answer is None:
             answer = read_paths(desired, question.secrets, read_unless_hung, clock)
+            if vault:
+                servers = vault, swarm
+                answer = with_comparison(answer, question.secrets, desired, world.swarm, servers)
             put = {label: replace(question, answer=answer).write()}
         elif clock() > moment(question.at) + ABANDONED:
             put = {}

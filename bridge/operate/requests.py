@@ -59,7 +59,7 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Ending, Source
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.operate.refusal import WishRefused as WishRefused  # noqa: PLC0414 - a released path
-from bridge.operate.rollback import with_target, with_target_if_newer
+from bridge.operate.rollback import refusal_to_guess, with_target, with_target_if_newer
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state
 from bridge.servers.swarm import Swarm
@@ -196,7 +196,7 @@ class Operator:
 
         Args:
             to: Number of the version, or name of its Docker secret; by default the latest earlier
-                version that is usable.
+                version that is usable and has other content.
 
         Raises:
             WishRefused: There is no such version in the swarm, or none is usable.
@@ -208,6 +208,7 @@ class Operator:
         versions = with_deletions(versions, document, self._clock())
         unmirrored = unmirrored_writes(document, versions)
         is_unchecked = path is not None and document is None
+        has_new_value = bool(unmirrored) and not fresh.is_unchanged
         pending = view.wishes.get(name)
 
         request = self._request(Do.ROLLBACK, why)
@@ -218,7 +219,7 @@ class Operator:
             request = replace(request, written_until=unmirrored[0].created)
         try:
             request, target = with_target(
-                request, name, to, versions, pending, vault_is_ahead=bool(unmirrored)
+                request, name, to, versions, pending, vault_is_ahead=has_new_value
             )
         except WishRefused as refusal:
             if is_unchecked and self._read_vault and to is None:
@@ -226,6 +227,8 @@ class Operator:
                 raise WishRefused(refusal.message, hint=hint) from None
             raise
         if is_unchecked and to is None:
+            if target.declared_unused and self._read_vault:
+                raise refusal_to_guess(target, versions, pending, _not_read(name, fresh))
             request = with_target_if_newer(request, versions, pending)
 
         lines = [way_back(name, request, versions, view)]

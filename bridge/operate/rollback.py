@@ -12,6 +12,7 @@ from bridge.decide.versions.commands import (
     former_of,
     instead_of_former,
     preceding,
+    to_option,
 )
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose
@@ -66,6 +67,30 @@ def with_target_if_newer(
     return replace(request, newest_known=newest.docker_name, target_if_newer=target.docker_name)
 
 
+def refusal_to_guess(
+    target: SecretVersion,
+    versions: Sequence[SecretVersion],
+    pending: OperatorRequest | None,
+    cause: str,
+) -> WishRefused:
+    """Return the refusal of a default target that may be revoked, while Vault may be ahead."""
+    number = target.identity.version
+    message = (
+        f"{cause}, and version {number} was declared unused, so its value may be revoked."
+        " Nothing was requested"
+    )
+    hint = f"if that value is still valid, {_command(target, versions)} returns to it"
+    current = former_of(versions, pending, vault_is_ahead=True)
+    if current and current != target:
+        stay = f"{_command(current, versions)} stays on version {current.identity.version}"
+        hint = f"{stay}, and keeps a recent write out; or, {hint}"
+    return WishRefused(message, hint=hint)
+
+
+def _command(target: SecretVersion, versions: Sequence[SecretVersion]) -> str:
+    return f"`vault-bridge rollback {target.secret} --to {to_option(target, versions)}`"
+
+
 def _available_target(
     request: OperatorRequest, name: str, versions: Sequence[SecretVersion]
 ) -> SecretVersion:
@@ -111,6 +136,8 @@ def _rollback_target(
     target = target or preceding(versions, pending, vault_is_ahead=vault_is_ahead)
     if target is None:
         message = f"there is no earlier version of {name} that can be used"
+        if len(versions) > 1:
+            message += " and has other content"
         raise WishRefused(message, hint=instead_of_former(name, versions))
     return target
 

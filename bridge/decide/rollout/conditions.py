@@ -6,7 +6,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.records import REASONS, changed_at
-from bridge.decide.rollout.rollback import undo_steps
+from bridge.decide.rollout.rollback import return_without_resume, undo_steps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.advice.step import (
@@ -338,6 +338,7 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
         steps = undo_steps(target, service_id)
         if current == target.before_rollback(service_id):
             text += " again"
-            steps = (Step("undo the rollback", Command("resume")),)
+            undo = Step("undo the rollback", Command("resume"))
+            steps = (return_without_resume(target, service_id) or undo,)
         rank = Rank.VERSION_FAILED
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)

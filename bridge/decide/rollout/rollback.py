@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from bridge.decide.versions.commands import to_option
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.withheld import Facts, Purpose, withheld
@@ -321,8 +322,24 @@ def _withheld_former(target: Target, current: SecretVersion) -> SecretVersion | 
     return None
 
 
+def return_without_resume(target: Target, service_id: str) -> Step | None:
+    """Return the step back to a service's former version, if `resume` would release a newer one."""
+    good = (v for v in target.rolled_back if v.good and not target.why_withheld(v))
+    former = target.before_rollback(service_id) or next(good, None)
+    if former is None:
+        return None
+    # A rollback keeps out earlier writes too, which may not be mirrored yet.
+    may_hide_a_write = any(version.rollback for version in target.mirrors)
+    if former == target.rolled_back[0] and not may_hide_a_write:
+        return None
+    text = f"keep all services on {former.docker_name}, and newer versions out"
+    return Step(text, Command("rollback", to=to_option(former, target.mirrors)))
+
+
 def undo_steps(target: Target, service_id: str) -> Steps:
     """Return the steps that undo an operator's rollback, if there was one."""
+    if step := return_without_resume(target, service_id):
+        return (step,)
     for version in target.mirrors:
         mark = version.asides.get(service_id)
         if version.rolled_back or (mark and mark.by == By.OPERATOR):

@@ -10,6 +10,7 @@ from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import same_content
 from bridge.decide.versions.withheld import Purpose, is_usable
 from bridge.model.stored.alias import Alias
+from bridge.model.stored.marks import FAILURES
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -57,8 +58,29 @@ def aliases_of(
     held = min(_versions_in(present, swarm), key=by_order, default=None)
     urgent = bool(missing) or (held is not None and _is_harmful(held, target))
     due = _due_version(target, held, partly_proved, context, urgent=urgent)
+    returned_to = _returned_to(target, swarm)
+    if returned_to and (due is None or due.order < returned_to.order):
+        # The next deploy would bring back the value on which a service has just failed.
+        due = returned_to
+        urgent = True
     aliases = Aliases(present=present, missing=missing, held=held, urgent=urgent, due=due)
     return _with_changes(aliases, due, target, context) if due else aliases
+
+
+def _returned_to(target: Target, swarm: SwarmView) -> SecretVersion | None:
+    """Return the version that services go back to, having failed on an operator's target."""
+    chosen = target.chosen
+    if chosen is None:
+        return None
+    versions = []
+    for service_id in chosen.quarantines(*FAILURES).keys() & swarm.service_by_id.keys():
+        # Swarm's own rollback also returns to a version that came with a deploy.
+        in_spec = swarm.service_by_id[service_id].secret_ids
+        present = next((v for v in target.rolled_back if v.good and v.id in in_spec), None)
+        version = target.before_rollback(service_id) or present
+        if version and not target.why_withheld(version):
+            versions.append(version)
+    return min(versions, key=by_order, default=None)
 
 
 def _with_changes(

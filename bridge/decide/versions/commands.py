@@ -12,6 +12,7 @@ from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import Facts, Purpose
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.stored.same_content import with_other_content
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
@@ -129,6 +130,11 @@ def _current_and_earlier(
     current = None
     if released and not vault_is_ahead:
         current = released.pop(0)
+        # A patch of another field makes a version too, and leaving only that changes no byte.
+        others = {
+            v.id for v in with_other_content(current, versions[versions.index(current) + 1 :])
+        }
+        released = [version for version in released if version.id in others]
     # A failure of one service rules a version out, even after a retry, until it is good.
     earlier = [version for version in released if not (version.has_failed or version.is_gone)]
     return current, earlier
@@ -174,6 +180,13 @@ def chosen(versions: Sequence[SecretVersion], request: OperatorRequest) -> Secre
     if request.secret:
         copies = [version for version in copies if version.docker_name == request.secret]
     return min(copies, key=lambda version: version.quarantined, default=None)
+
+
+def to_option(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
+    """Return the value of ``--to`` for a version: its number, unless that is ambiguous."""
+    number = version.identity.version
+    is_unique = sum(other.identity.version == number for other in versions) == 1
+    return number if is_unique and not version.identity.by_hand else version.docker_name
 
 
 def left_by_hand(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -20,3 +21,18 @@ def same_content(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[s
         if all_files_kept or version.id in same or (version.same and version.same in same):
             same |= {version.id, version.same}
     return same - {""}
+
+
+def with_other_content(
+    newest: SecretVersion, older: Sequence[SecretVersion]
+) -> list[SecretVersion]:
+    """Return the older versions whose bytes differ, even if those in between are pruned."""
+    same = same_content(newest, older)
+    return [v for v in older if v.id not in same and not _is_unchanged_since(v, newest)]
+
+
+def _is_unchanged_since(version: SecretVersion, newest: SecretVersion) -> bool:
+    if newest.since is None or version.shape != newest.shape:
+        return False
+    first = replace(newest.identity, version=newest.since.version, created=newest.since.created)
+    return version.identity.source == first.source and version.identity.order >= first.order

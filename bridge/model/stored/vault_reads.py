@@ -26,11 +26,14 @@ class FreshPaths:
     Attributes:
         error: Why a requested path is absent from ``documents``.
         began: When the read began, in seconds since the epoch by the leader's clock; 0 if none did.
+        is_unchanged: For a read of one secret: whether all its writes that are not mirrored yet
+            have the bytes of the version in use.
     """
 
     documents: Mapping[Source, KvDocument] = field(default_factory=dict)
     error: str | None = None
     began: float = field(default=0.0, compare=False)
+    is_unchanged: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -56,6 +59,7 @@ class VaultRead:
             raw["paths"] = {source_label(path): _write_document(each) for path, each in documents}
             raw["error"] = self.answer.error
             raw["began"] = self.answer.began
+            raw["unchanged"] = self.answer.is_unchanged
         return json.dumps(raw)
 
     @classmethod
@@ -67,7 +71,8 @@ class VaultRead:
             if "paths" in raw:
                 paths = raw["paths"].items()
                 documents = {read_source(path): _read_document(each) for path, each in paths}
-                answer = FreshPaths(documents, raw["error"], float(raw["began"]))
+                is_unchanged = raw.get("unchanged") is True
+                answer = FreshPaths(documents, raw["error"], float(raw["began"]), is_unchanged)
             secrets = tuple(map(str, raw["secrets"]))
             return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
         except NOT_UNDERSTOOD:
