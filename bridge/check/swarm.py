@@ -9,6 +9,7 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge.check.adoption import hold_message, with_file_warning
+from bridge.check.bake import check_bake
 from bridge.check.causes import refused_content
 from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
@@ -254,6 +255,9 @@ def _check_services(
                 is_worker = seems_a_worker(service, view)
                 yield from _check_spec(
                     service, raw, images, nodes, timeout, aliases=named, is_worker=is_worker
+                )
+                yield from check_bake(
+                    service, raw, (images or {}).get(_image_name(raw)), desired.rollout
                 )
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)

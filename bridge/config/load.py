@@ -240,6 +240,7 @@ def _desired(
             settle=rollout.settle,
             settle_max=rollout.settle_max,
             bake=rollout.bake,
+            is_bake_set="bake" in rollout.model_fields_set,
             timeout=rollout.timeout,
             all_go_back=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",

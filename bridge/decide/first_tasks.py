@@ -16,13 +16,12 @@ from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
-from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING
-from bridge.model.swarm.task_history import CRASHES, EXITS, TaskOutcome
+from bridge.model.swarm.task_history import CRASHES, TaskOutcome
 from bridge.model.text.times import moment, timestamp
 
 START_OF_DATABASE = 30.0
@@ -108,8 +107,6 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
         return None  # Swarm may roll that update back by itself
     if observed.watch.keeps_vanishing:
         return VANISHING
-    if _keeps_stopping(rollout, version):
-        return f"the tasks that were deployed with it do not stay up{observed.progress.words}"
     if version.is_rolling_to(service.id):
         return _failure_since_scaling(rollout, version)
     if not keeps_failing(service, version, context.swarm, context.now):
@@ -138,20 +135,11 @@ def _may_await_database(rollout: ServiceRollout, version: SecretVersion) -> bool
 def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Return how a server fails on the version that it got at 0; None while it may come up."""
     observed = rollout.observed
-    if not rollout.history.keeps_crashing(version.id, 0.0, rollout.context.now):
+    if not rollout.history.blames_version(version.id, 0.0, rollout.context.now):
         return None
     if observed.crashing or rollout.history.has_run_out():
         return f"its first tasks on it fail{observed.progress.words}"
     return None  # Swarm makes another attempt
-
-
-def _keeps_stopping(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether a server's tasks exit with 0, as they may when a health check stops them."""
-    service = rollout.service
-    is_server = service.declared == ServiceKind.SERVER or (service.serves and not service.declared)
-    if not is_server:
-        return False
-    return any(len(slot.ended(EXITS, having=[version.id])) > 1 for slot in rollout.history.slots)
 
 
 def failed_alias_marks(

@@ -146,7 +146,8 @@ def _duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> 
             settled_at = free_at[0] + _update_duration(service)
             heapq.heapreplace(free_at, settled_at)
             # Swarm's monitor period is the first part of the bake.
-            baked_at = max(baked_at, settled_at + max(0.0, rollout.bake - service.monitor))
+            bake = rollout.bake_for(service.unhealthy_after)
+            baked_at = max(baked_at, settled_at + max(0.0, bake - service.monitor))
         duration += baked_at
     return duration
 

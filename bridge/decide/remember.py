@@ -207,7 +207,8 @@ def _watches(context: Context) -> Mapping[str, Watch]:
         before = context.memory.watches.get(service.id)
         if trial:
             tasks = context.swarm.tasks_by_service.get(service.id, ())
-            progress = progress_of(service, tasks, trial, runs_of(service, context))
+            expected = context.swarm.history_of(service).expected
+            progress = progress_of(service, tasks, trial, runs_of(service, context), expected)
             watches[service.id] = watched(service, progress, before, context.now)
         elif before and before.lost and context.swarm.rolling_to(context.instance, service.id):
             # It was rolled back and awaits its verdict. A retry must not inherit its timeout.

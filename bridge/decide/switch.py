@@ -89,7 +89,10 @@ def _never_verified(target: Target, context: Context) -> Iterator[Hold]:
         service = context.swarm.service_by_id.get(service_id)
         if not (service and newest and newest.id == version_id) or newest.rolled(service_id):
             continue
-        limit = max(context.rollout.bake, service.monitor) + context.rollout.timeout
+        limit = (
+            max(context.rollout.bake_for(service.unhealthy_after), service.monitor)
+            + context.rollout.timeout
+        )
         if trial.earlier > limit:
             message = (
                 f"deploys send {service.name} back to the alias before it is verified on"

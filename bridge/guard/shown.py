@@ -13,6 +13,7 @@ from bridge.model.stored.alias import labels_of_others
 from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of
+from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.service import CRONJOB, STACK
 from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text
@@ -85,7 +86,10 @@ _SERVICE = _OBJECT | {
         "TaskTemplate": {
             **_whole("RestartPolicy", "ForceUpdate"),
             "Placement": _whole("Constraints"),
-            "ContainerSpec": {"Secrets": True, "Healthcheck": {"Test": _has_test}},
+            "ContainerSpec": {
+                **_whole("Secrets", "StopGracePeriod"),
+                "Healthcheck": {"Test": _has_test, **_whole(*TIMINGS)},
+            },
         },
     },
     "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _whole("ForceUpdate")},

@@ -153,7 +153,7 @@ def _shared_paths(spec: Json, *placeholders: str) -> str:
     )
 
 
-def _health_check(container: Json, image: Json | None) -> Json | None:
+def health_check_of(container: Json, image: Json | None) -> Json | None:
     """Return a task's health check: the spec's fields, and the image's for those that it omits."""
     of_image = ((image or {}).get("Config") or {}).get("Healthcheck") or {}
     of_spec = {key: value for key, value in (container.get("Healthcheck") or {}).items() if value}
@@ -164,7 +164,7 @@ def _health_check(container: Json, image: Json | None) -> Json | None:
 
 def _slow_health_advice(container: Json, image: Json | None, timeout: float) -> Iterator[str]:
     """Yield a warning if a sound task may become healthy only after its rollout has failed."""
-    check = _health_check(container, image)
+    check = health_check_of(container, image)
     if check is None:
         return
     interval = check.get("Interval", 0) / _NANO or _DEFAULT_HEALTH_INTERVAL
@@ -178,7 +178,7 @@ def _slow_health_advice(container: Json, image: Json | None, timeout: float) -> 
 
 
 def _health_advice(container: Json, image: Json | None, start_first: bool) -> Iterator[str]:
-    if _health_check(container, image):
+    if health_check_of(container, image):
         return
     where = "its spec has none, and its image is not on this node" if image is None else "none"
     consequence = "the old task is stopped as soon as the new process has started, ready or not"

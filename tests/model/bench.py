@@ -29,13 +29,14 @@ from bridge.servers.vault import Vault
 from bridge.sources.units import Units
 from tests.model.process import SETTINGS, Process
 from tests.model.runs import tuples
-from tests.support.fakes import Clock, Crash, FakeSwarm, FakeVault, Json
+from tests.support.fakes import Clock, Crash, Failing, FakeSwarm, FakeVault, Json
 from tests.support.fakes.store import secrets_of
 
 LATE_ANSWERS = tuples(["new", "former", "none"], 6)
 
 SETTLE = (0.0, 0.0, 3.0, 8.0)
 HOLDS_DRIFT = (False, False, True)
+FAILING = [way.value for way in Failing]
 
 Refusal = Callable[[str, bool], None]
 
@@ -339,6 +340,7 @@ class Bench:
         self.has_trouble = False
         for _ in range(unseen):
             self.tick()
+        self.swarm.report_ended_tasks_again()
         self.swarm.happened()
         for process in self._processes.values():
             process.reconciler.follower.opened()

@@ -12,7 +12,6 @@ from bridge.model.cycle.world import World
 from bridge.report.status.exits import exit_code
 from tests.model.bench import Bench
 from tests.support.fakes import Json
-from tests.support.fakes.cluster import EXIT
 from tests.support.fakes.store import replicas_of, secrets_of
 
 LONGEST_GAP = 8.0
@@ -43,7 +42,7 @@ class CrashLoops(Bench):
     def tick(self) -> None:
         super().tick()
         for task in self.swarm.tasks():
-            if task["Status"].get("Err") == EXIT and task["ID"] not in self._counted_crashes:
+            if task["ID"] in self.swarm.crashed and task["ID"] not in self._counted_crashes:
                 self._counted_crashes.add(task["ID"])
                 self._count_crash(task)
 

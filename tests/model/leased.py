@@ -30,10 +30,10 @@ from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
-from tests.model.bench import HOLDS_DRIFT, LATE_ANSWERS, SETTLE
+from tests.model.bench import FAILING, HOLDS_DRIFT, LATE_ANSWERS, SETTLE
 from tests.model.promises import Promises
 from tests.model.runs import EITHER, step, tuples
-from tests.support.fakes import LATE, POISON, Crash, Json
+from tests.support.fakes import LATE, POISON, Crash, Failing, Json
 from tests.support.fakes.leases import Lease
 
 LEASED = {"db": ("a", "b"), "mq": ("b",)}
@@ -109,6 +109,7 @@ class LeasedMachine(Promises):
         holds_drift=HOLDS_DRIFT,
         waves=[(), (), (("a",),), (("b",),)],
         max_services=[None, None, 1],
+        failing=FAILING,
     )
     def begin(
         self,
@@ -127,7 +128,9 @@ class LeasedMachine(Promises):
         holds_drift: bool = False,
         waves: Waves = (),
         max_services: int | None = None,
+        failing: str = Failing.CRASH,
     ) -> None:
+        self.swarm.fail_by(Failing(failing))
         self.kind, self.crashes = kind, crashes
         self.swarm.lags = lags
         for name, action, count in zip(SERVICES, actions, replicas, strict=True):

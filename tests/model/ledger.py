@@ -14,7 +14,7 @@ from typing import Literal, NamedTuple
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, FILE, PREFIX, UNUSED
 from tests.model.promises import held_by, ids
 from tests.support.fakes import Clock, FakeSwarm, FakeVault, Json
-from tests.support.fakes.cluster import EXIT, ended
+from tests.support.fakes.cluster import ended
 
 LONGEST_LIFE = 6.0
 """Longest time between two task failures in a crash loop, in seconds."""
@@ -122,7 +122,7 @@ class Ledger:
         tasks = self._swarm.tasks()
         self.tasks = [task for task in tasks if not ended(task)]
         for task in tasks:
-            if task["Status"].get("Err") == EXIT and task["ID"] not in self._failed_tasks:
+            if task["ID"] in self._swarm.crashed and task["ID"] not in self._failed_tasks:
                 self._note_crash(task)
 
     def _update_files(self) -> None:

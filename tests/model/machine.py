@@ -23,11 +23,11 @@ from bridge.model.stored.marks import FAILURES
 from bridge.operate.requests import Operator, WishRefused
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
-from tests.model.bench import HOLDS_DRIFT, LATE_ANSWERS, SETTLE
+from tests.model.bench import FAILING, HOLDS_DRIFT, LATE_ANSWERS, SETTLE
 from tests.model.ledger import Ledger
 from tests.model.promises import Promises, held_by
 from tests.model.runs import EITHER, step, tuples
-from tests.support.fakes import FIRST, LATE, POISON, Crash, Json
+from tests.support.fakes import FIRST, LATE, POISON, Crash, Failing, Json
 
 NAMES = {"a": ("db",), "b": ("db", "key"), "c": ("key",)}
 WAVES: list[Waves] = [(), (("b",),), (("[ac]",), ("b",))]
@@ -79,6 +79,7 @@ class Machine(Promises):
         verified=EITHER,
         settle=SETTLE,
         holds_drift=HOLDS_DRIFT,
+        failing=FAILING,
     )
     def begin(
         self,
@@ -92,7 +93,9 @@ class Machine(Promises):
         verified: bool = False,
         settle: float = 0.0,
         holds_drift: bool = False,
+        failing: str = Failing.CRASH,
     ) -> None:
+        self.swarm.fail_by(Failing(failing))
         self.swarm.lags = lags
         for name, action, count in zip(NAMES, actions, replicas, strict=True):
             self.ids[name] = self.swarm.deploy(name, count, action)

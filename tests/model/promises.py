@@ -156,7 +156,7 @@ class Promises(CrashLoops):
         That may be the newer one, if the update was an operator's rollback.
         """
         previous = self.version_ids(ids(raw.get("PreviousSpec") or raw["Spec"]))
-        failed = (t for t in self.swarm.tasks([raw["ID"]]) if t["Status"]["State"] == "failed")
+        failed = (t for t in self.swarm.tasks([raw["ID"]]) if self.swarm.has_failed(t))
         fails_on = self.version_ids(set[str]().union(*map(held_by, failed)))
         return after - before <= previous and bool((before - after) & fails_on)
 
@@ -177,7 +177,11 @@ class Promises(CrashLoops):
             spec["TaskTemplate"] != update.template
             or now >= update.at + self.desired.rollout.timeout
             or (raw.get("UpdateStatus") or {}).get("State") == "paused"
-            or any("Err" in task["Status"] for task in tasks if task["Spec"] == update.template)
+            or any(
+                "Err" in task["Status"] or self.swarm.has_failed(task)
+                for task in tasks
+                if task["Spec"] == update.template
+            )
         ):
             return False
         monitor = spec["UpdateConfig"]["Monitor"] / 1e9
@@ -213,7 +217,7 @@ class Promises(CrashLoops):
 
     def crash_loops_run_out(self) -> None:
         """I16: success is due only once a full read shows that no task has failed for a minute."""
-        failed = (task for task in self.swarm.tasks() if task["Status"]["State"] == "failed")
+        failed = (task for task in self.swarm.tasks() if self.swarm.has_failed(task))
         latest = max((moment(task["UpdatedAt"]) for task in failed), default=0.0)
         left = latest + QUIET_MINUTE + FULL_READ + LONGEST_PAUSE - self.clock()
         if left > 0:

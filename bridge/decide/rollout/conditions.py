@@ -6,8 +6,10 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.records import REASONS, changed_at
+from bridge.decide.rollout.restarts import hidden_loop_expiry
 from bridge.decide.rollout.rollback import return_without_resume, undo_steps
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.advice.step import (
     Command,
@@ -81,7 +83,7 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     if not rollout.observed.crashing:
         _report_suspected_loop(rollout)
         return
-    loop = rollout.history.failure_loop(now)
+    loop = rollout.history.loop_to_report(now)
     if loop is None or loop.latest.refused:
         return  # a task that never started blocks the rollout instead
     if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
@@ -100,11 +102,15 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
 def _report_suspected_loop(rollout: ServiceRollout) -> None:
     if rollout.status.changes:
         return  # the verdict on its rollout says more
-    loop = rollout.history.suspected_loop(rollout.context.now)
-    if loop is None:
+    if loop := rollout.history.suspected_loop(rollout.context.now):
+        rollout.wake.append(loop.expires_at)
+        message = "a task has crashed soon after Swarm started it"
+    elif expires_at := hidden_loop_expiry(rollout):
+        rollout.wake.append(expires_at)
+        message = f"{VANISHING}; a service whose tasks exit by design needs `kind: worker`"
+    else:
         return
-    rollout.wake.append(loop.expires_at)
-    reason, message = Reason.SERVICE_UNHEALTHY, "a task has crashed soon after Swarm started it"
+    reason = Reason.SERVICE_UNHEALTHY
     for name in _changed_last(rollout):
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 

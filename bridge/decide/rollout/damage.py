@@ -88,7 +88,7 @@ def forgotten_version_ids(target: Target, swarm: SwarmView) -> Iterator[str]:
 
 def is_crashing(service: Service, context: Context) -> bool:
     """Return whether tasks fail again and again on a service's present spec."""
-    return context.swarm.history_of(service).failure_loop(context.now) is not None
+    return context.swarm.history_of(service).loop_to_report(context.now) is not None
 
 
 def _has_replaced_secret(service: Service, target: Target, files: Files, swarm: SwarmView) -> bool:

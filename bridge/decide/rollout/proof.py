@@ -96,7 +96,7 @@ def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if version.leased or not service.is_job or version.id not in service.secret_ids:
         return False
     tasks = (task for task in rollout.observed.tasks if version.id in task.secret_ids)
-    return any(task.state == "complete" for task in tasks)  # a run may fail at its very end
+    return any(task.exited_with_0 for task in tasks)  # a run may fail at its very end
 
 
 def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
@@ -113,4 +113,6 @@ def _is_done(rollout: ServiceRollout, version: SecretVersion) -> bool:
     baked = version.rolled(service.id) or rollout.baked
     if service.completed and not service.is_job:
         return False  # it may be a server that has stopped
+    if rollout.history.keeps_exiting_on(version.id, context.now):
+        return False
     return baked and not fails_after_all(service, version, context.swarm, context.now)

@@ -212,7 +212,7 @@ class ServiceRollout:
         if hold.reason.family != Family.BLOCKED:
             return True  # it is between two crashes
         # With `start-first`, the old tasks stay up while nodes refuse one new task after another.
-        loop = self.history.failure_loop(self.context.now)
+        loop = self.history.loop_to_report(self.context.now)
         return loop is not None and not loop.latest.refused
 
     def defer(self, holds: Iterable[Hold]) -> None:

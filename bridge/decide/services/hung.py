@@ -90,7 +90,7 @@ def exited_regularly(service: Service, observed: Observed) -> bool:
 def run_has_ended(service: Service, observed: Observed) -> bool:
     """Return whether the engine paused or rolled back for a task that exited with 0."""
     task_id = _blamed_task_id(service)
-    return any(task.id == task_id and task.state == "complete" for task in observed.tasks)
+    return any(task.id == task_id and task.exited_with_0 for task in observed.tasks)
 
 
 def ended_with_its_node(service: Service, observed: Observed) -> bool:

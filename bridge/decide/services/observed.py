@@ -7,15 +7,16 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
+from bridge.decide.services.bake import bake_of
 from bridge.decide.services.progress import (
+    NO_ERROR,
     Progress,
     on_trial,
     progress_of,
     settled_at,
     watched,
 )
-from bridge.decide.services.trials import trial_of
-from bridge.decide.services.workers import Runs, proving_time, runs_of, shortest_regular_run
+from bridge.decide.services.workers import runs_of
 from bridge.model.configuration.probe import OPEN, Verification, probe_for
 from bridge.model.cycle.memory import Watch
 from bridge.model.reasons import Reason
@@ -31,7 +32,7 @@ class Observed:
         settled_at: The time from which the service does not count towards ``max_in_flight``.
         baked_at: The end of the bake. None before convergence, and after a failed verification;
             infinite while an answer is awaited.
-        awaits: The awaited answer, from Vault or a probe, as a reason and a message.
+        awaits: The reason and message for a bake that outlasts ``rollout.bake``.
         refuted: The message of a failed verification; empty without one.
         crashing: The message of a crash loop; empty without one.
         wake: The times at which any of this changes without an event.
@@ -71,7 +72,8 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     candidates = on_trial(service, context.swarm, context.instance)
     tasks = context.swarm.tasks_by_service.get(service.id, ())
     runs = runs_of(service, context)
-    progress = progress_of(service, tasks, candidates or service.secret_ids, runs)
+    expected = context.swarm.history_of(service).expected
+    progress = progress_of(service, tasks, candidates or service.secret_ids, runs, expected)
     watch = watched(service, progress, context.memory.watches.get(service.id), now)
     crashing, wake = _crash_loop(service, context)
     if runs.until is not None:
@@ -84,10 +86,12 @@ def observe(service: Service, context: Context, *, baseline_expires: bool) -> Ob
     if _awaits_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
-    baked = max(watch.since + _bake_left(service, candidates, runs, context), observed.settled_at)
-    run_left = _run_left(service, candidates, runs, context)
-    if run_left and baked <= now < _run_began(progress, watch) + run_left:
-        return replace(observed, baked_at=inf, awaits=(Reason.BAKING, "no run on it has ended yet"))
+    bake = bake_of(service, candidates, progress, watch, context)
+    baked = max(bake.ends_at, observed.settled_at)
+    if bake.note:
+        observed = replace(observed, awaits=(Reason.BAKING, bake.note))
+    if baked <= now < bake.run_proves_at:
+        return replace(observed, baked_at=inf)
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
         wake += (baked,)
     observed = replace(observed, baked_at=baked, wake=wake)
@@ -115,34 +119,6 @@ def _with_result(
     return replace(observed, baked_at=None, refuted=f"its verification failed: {result.message}")
 
 
-def _run_began(progress: Progress, watch: Watch) -> float:
-    """Return when the present run began; the watch also counts the restart delay before it."""
-    starts = (task.seen for task in progress.starts.tasks if task.running)
-    return max(watch.since, min(starts, default=0.0))
-
-
-def _run_left(service: Service, candidates: Iterable[str], runs: Runs, context: Context) -> float:
-    """Return ``proving_time`` for the candidates that the service has yet to prove."""
-    versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
-    unproven = frozenset(v.id for v in versions if not (v.good or v.has_baked(service.id)))
-    return proving_time(service, unproven, runs, context) if unproven else 0.0
-
-
-def _bake_left(service: Service, candidates: Iterable[str], runs: Runs, context: Context) -> float:
-    """Return the bake time, less the time already run in rollouts that a deploy cut short."""
-    bake = context.rollout.bake
-    if runs.usual <= context.rollout.timeout:
-        # Long enough to see a worker exit too soon.
-        bake = max(bake, shortest_regular_run(runs.usual))
-    if not context.memory.trials:
-        return bake
-    versions = (context.swarm.mirror_by_id[version_id] for version_id in candidates)
-    earlier = min(
-        (trial_of(service, version_id, context).earlier for version_id in versions), default=0.0
-    )
-    return max(0.0, bake - earlier)
-
-
 def _verification(
     service: Service, candidates: Iterable[str], tasks: frozenset[str], context: Context
 ) -> Verification | None:
@@ -165,10 +141,10 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
 
     A loop is only reported, and excuses no later version.
     """
-    loop = context.swarm.history_of(service).failure_loop(context.now)
+    loop = context.swarm.history_of(service).loop_to_report(context.now)
     if loop is None:
         return "", ()
-    error = loop.latest.error or "no error"
+    error = NO_ERROR if loop.latest.exited_with_0 else loop.latest.error or "no error"
     return f"its tasks fail again and again; the latest reported: {error}", (loop.expires_at,)
 
 

@@ -15,7 +15,14 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Watch
 from bridge.model.swarm.placement import skipped_nodes
 from bridge.model.swarm.service import MOVING, PAUSED, UNFINISHED, Service, Task, UpdateState
-from bridge.model.swarm.task_history import EXITS, FAILURES, TaskHistory, TaskOutcome, outcome_of
+from bridge.model.swarm.task_history import (
+    EXITS,
+    FAILURES,
+    Expected,
+    TaskHistory,
+    TaskOutcome,
+    outcome_of,
+)
 from bridge.model.swarm.view import SwarmView
 
 NO_ERROR = (
@@ -61,7 +68,7 @@ class Starts:
     def finished(self) -> bool:
         """Whether all tasks have exited, the latest without an error, and no other will follow."""
         latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
-        return latest is not None and latest.state == "complete" and latest.ending
+        return latest is not None and latest.exited_with_0 and latest.ending
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -135,7 +142,11 @@ def on_trial(service: Service, swarm: SwarmView, instance: str) -> frozenset[str
 
 
 def progress_of(
-    service: Service, tasks: tuple[Task, ...], wanted: frozenset[str], runs: Runs = NO_RUNS
+    service: Service,
+    tasks: tuple[Task, ...],
+    wanted: frozenset[str],
+    runs: Runs = NO_RUNS,
+    expected: Expected = Expected.EXITS,
 ) -> Progress:
     """Return how a service's tasks compare with the secrets that they should hold."""
     current: list[Task] = []
@@ -157,7 +168,7 @@ def progress_of(
     return Progress(
         wanted=wanted,
         good=good,
-        failed=frozenset(task.id for task in current if outcome_of(task) in FAILURES),
+        failed=frozenset(task.id for task in current if outcome_of(task, expected) in FAILURES),
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),
         stale=sum(not task.ending for task in lingering),
@@ -189,7 +200,7 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
 
 def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
     """Return the latest error of a task with the wanted secrets; empty without one."""
-    finished = (t for t in tasks if (t.error or t.state == "complete") and wanted <= t.secret_ids)
+    finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
     latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
     return (latest.error or NO_ERROR) if latest else ""
 

@@ -63,7 +63,9 @@ def trial_of(service: Service, version: SecretVersion, context: Context) -> Tria
 def has_baked_between_deploys(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether a service has run on a version for long enough, if all its tries are added."""
     trial = trial_of(service, version, context)
-    return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
+    return trial.earlier + trial.current >= max(
+        context.rollout.bake_for(service.unhealthy_after), service.monitor
+    )
 
 
 def awaits_a_whole_run(service: Service, version: SecretVersion, context: Context) -> bool:

@@ -17,7 +17,7 @@ from bridge.decide.context import Context
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
+from bridge.model.swarm.task_history import EXITS, FAILURES, RECOVERED, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 SHORTEST_RUN = 5.0
@@ -139,6 +139,11 @@ def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]
     return any(sum(run.seconds >= SHORTEST_RUN for run in runs) > 1 for runs in runs_by_slot)
 
 
+def may_be_stopped_as_unhealthy(service: Service) -> bool:
+    """Return whether an outage may be why a service has runs, so that they lengthen no bake."""
+    return service.serves and service.declared != ServiceKind.WORKER
+
+
 def _is_timer(service: Service) -> bool:
     return _has_timer_delay(service) and not service.serves
 
@@ -166,7 +171,7 @@ def proving_time(
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
-    if not service.desired_tasks:
+    if not service.desired_tasks or may_be_stopped_as_unhealthy(service):
         return 0.0
     if not _is_worker(service, swarm.latest_record(service), history.runs_by_slot()):
         return 0.0
@@ -284,6 +289,8 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
+    if not recorded and _was_stopped_by_an_outage(history, up_for):
+        return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
         usual = _measured_run(service, runs, recorded, up_for)
@@ -300,6 +307,22 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     if record is None and _is_timer(service) and up_for <= _UNFINISHED_RUN:
         return 1.0  # none has stayed up either, so the restart delay is all that is known
     return 0.0
+
+
+def _was_stopped_by_an_outage(history: TaskHistory, up_for: float) -> bool:
+    """Return whether the runs are those of a server: one long one, and then only short ones."""
+    service = history.service
+    slots = [runs for runs in history.runs_by_slot() if runs]
+    if service.declared is not None or not slots:
+        return False
+    for runs in slots:
+        *others, longest = sorted(run.seconds for run in runs)
+        if longest <= max(RECOVERED, _OUTLASTING * max(others, default=0.0)):
+            return False
+        # Without a sign in the spec, it may be a worker whose runs vary with its load.
+        if not (service.serves or (others and up_for > LATELY)):
+            return False
+    return True
 
 
 def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:

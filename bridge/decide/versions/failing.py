@@ -28,7 +28,7 @@ def _fails_since(
     # that takes the version away repairs nothing.
     if service.update not in UNFINISHED and version.id in service.secret_ids:
         since = max(since, service.update_started)
-    return swarm.history_of(service).keeps_crashing(version.id, since, now)
+    return swarm.history_of(service).blames_version(version.id, since, now)
 
 
 def is_stuck(

@@ -65,9 +65,9 @@ def crashes_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
 
 
 def crash_loop_tasks(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
-    """Yield ``TaskHistory.unrecovered_failures`` for all services of a version."""
+    """Yield ``TaskHistory.failures_delaying_success`` for all services of a version."""
     for history in swarm.histories_on(version.id):
-        yield from history.unrecovered_failures(version.id, now)
+        yield from history.failures_delaying_success(version.id, now)
 
 
 def may_crash_on(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
@@ -184,7 +184,7 @@ def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bo
         return False  # its tasks may have done their work, or have died
     if service.is_job:
         tasks = swarm.tasks_by_service.get(service.id, ())
-        ran = (task for task in tasks if task.running or task.state == "complete")
+        ran = (task for task in tasks if task.running or task.exited_with_0)
         return any(version.id in task.secret_ids for task in ran)
     if version.is_untried_by(service.id):
         return False

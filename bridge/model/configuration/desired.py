@@ -395,6 +395,9 @@ class ServiceRule:
     scales_to_zero: bool | None = None
 
 
+DEFAULT_BAKE = 30.0
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Rollout:
     """The configured rollout rules. Durations are in seconds.
@@ -417,6 +420,7 @@ class Rollout:
         scales_finished_jobs: Whether a finished job is updated, and scaled to 0 so that it does not
             run again. Otherwise it is held.
         services: The rules for single services. The first that settles a matter applies.
+        is_bake_set: Whether the file names ``bake``. The digest omits it, as earlier releases did.
     """
 
     max_in_flight: int = 1
@@ -424,7 +428,7 @@ class Rollout:
     waves: Waves = ()
     settle: float = 0.0
     settle_max: float = 300.0
-    bake: float = 30.0
+    bake: float = DEFAULT_BAKE
     timeout: float = 600.0
     all_go_back: bool = False
     windows: tuple[Window, ...] = ()
@@ -432,6 +436,13 @@ class Rollout:
     skips_unchanged: bool = False
     scales_finished_jobs: bool = False
     services: tuple[ServiceRule, ...] = ()
+    is_bake_set: bool = field(default=False, repr=False)
+
+    def bake_for(self, unhealthy_after: float) -> float:
+        """Return the bake of a service whose health check needs some seconds to stop a task."""
+        if self.is_bake_set or self.bake != DEFAULT_BAKE:
+            return self.bake
+        return max(self.bake, min(unhealthy_after, self.timeout))
 
     def kind_of(self, service: str) -> ServiceKind | None:
         """Return the configured kind of a service; None if it is to be guessed."""

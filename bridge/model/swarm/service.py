@@ -172,6 +172,8 @@ class Service:
         restart_delay: Seconds before a task that exited is replaced (``RestartPolicy.Delay``).
         always_restarts: Whether its tasks are replaced after exit code 0 too (condition ``any``).
         serves: Whether a health check or a published port marks it as a server.
+        unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
+            healthy; 0 without a check.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
         forced: Whether it was ever updated with ``--force``. A deploy keeps that mark.
@@ -224,6 +226,7 @@ class Service:
     seems_vault: bool = False
     stops_first: bool = False
     constraints: tuple[str, ...] | None = ()
+    unhealthy_after: float = 0.0
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -353,7 +356,7 @@ class Task:
         error: The engine's error: why the task stopped or does not start.
         node: The id of its node; empty until it is scheduled.
         lost: Whether that node is down or removed.
-        seen: When its state was last reported, seconds since the epoch.
+        seen: When it reached its state, seconds since the epoch: see ``with_ends_dated``.
         written: When the swarm leader last wrote its actual or desired state, by the leader's
             clock; 0 if unknown.
         container: Id of its container; empty before there is one.
@@ -430,6 +433,11 @@ class Task:
         return self.state in {"failed", "rejected"} and not self.taken_away
 
     @property
+    def exited_with_0(self) -> bool:
+        """Whether the task's process exited with 0; ``outcome_of`` says if that is good."""
+        return self.state == "complete"
+
+    @property
     def was_unhealthy(self) -> bool:
         """Whether the engine says that it stopped the task for its health check.
 
@@ -472,7 +480,7 @@ class Task:
     @property
     def ended_by_itself(self) -> bool:
         """Whether the task's process started and then exited without being stopped."""
-        return self.state == "complete" or (self.failed and not self.refused)
+        return self.exited_with_0 or (self.failed and not self.refused)
 
     @property
     def running(self) -> bool:

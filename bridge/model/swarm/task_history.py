@@ -9,9 +9,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
+from itertools import pairwise
 from operator import attrgetter
 
+from bridge.model.configuration.desired import ServiceKind
+from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, MOVING, Service, Task
 
 RECOVERED = 60.0
@@ -26,28 +29,68 @@ class TaskOutcome(StrEnum):
 
     COMPLETED = "ran to its end"
     CRASHED = "crashed"
+    KEEPS_EXITING = "exited with 0 repeatedly, which is new"
     NOT_STARTED = "could not start"
     LOST = "lost with its node"
     REPLACED = "replaced"
     UNKNOWN = "unknown"
 
 
-FAILURES = frozenset((TaskOutcome.CRASHED, TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN))
+FAILED_RUNS = frozenset((TaskOutcome.CRASHED, TaskOutcome.KEEPS_EXITING))
+"""The outcomes of a process that started, and did not stay up as expected."""
+
+FAILURES = FAILED_RUNS | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
 """The outcomes that leave a doubt about the service."""
 
 CRASHES = frozenset((TaskOutcome.CRASHED,))
 """The outcomes that are evidence against a version."""
 
-EXITS = frozenset((TaskOutcome.CRASHED, TaskOutcome.COMPLETED))
+EXITS = FAILED_RUNS | {TaskOutcome.COMPLETED}
 """The outcomes of a process that started, and exited without being stopped."""
 
+_SHORT_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
+"""All that a task history of 0 or 1, and one of 2, shows of a crash loop."""
 
-def outcome_of(task: Task) -> TaskOutcome | None:
-    """Return how a task ended; None if it has not."""
+
+class Expected(Enum):
+    """The knowledge of a service's kind, which gives exit code 0 its meaning.
+
+    The engine stops an unhealthy task with SIGTERM. If that exits with 0, Swarm shows no error.
+    """
+
+    EXITS = auto()  # a job or a worker, or nothing is known
+    SERVER_BY_KIND = auto()
+    SERVER_BY_SPEC = auto()  # it has a health check or a port, and was not seen to be a worker
+    SERVER_BY_GUESS = auto()  # its tasks merely stayed up before its latest rollout
+
+    @classmethod
+    def of(cls, service: Service, record: RollRecord | None) -> Expected:
+        """Return what is expected of a service, given the record of its latest rollout."""
+        if service.exits or service.declared == ServiceKind.WORKER:
+            return cls.EXITS
+        if service.declared == ServiceKind.SERVER:
+            return cls.SERVER_BY_KIND
+        if record and record.run:
+            return cls.EXITS
+        if service.serves:
+            return cls.SERVER_BY_SPEC
+        return cls.SERVER_BY_GUESS if record else cls.EXITS
+
+    def forbids_exit_of(self, task: Task) -> bool:
+        """Return whether a task's exit with 0 is a crash."""
+        if self == Expected.SERVER_BY_SPEC:
+            # A worker with a health check may exit too rarely for any rollout to have seen it.
+            return not task.created or task.seen - task.created < LATELY
+        return self == Expected.SERVER_BY_KIND
+
+
+def outcome_of(task: Task, expected: Expected = Expected.EXITS) -> TaskOutcome | None:
+    """Return how a task ended; None if it has not. Only a ``Slot`` can find ``KEEPS_EXITING``."""
     if task.live:
         return TaskOutcome.LOST if task.ghost else None
-    if task.state == "complete":
-        return TaskOutcome.COMPLETED
+    if task.exited_with_0:
+        has_crashed = expected.forbids_exit_of(task) and not task.lost
+        return TaskOutcome.CRASHED if has_crashed else TaskOutcome.COMPLETED
     if task.state in {"shutdown", "remove"}:
         return TaskOutcome.REPLACED
     if task.taken_away:
@@ -85,10 +128,16 @@ class Slot:
     outcomes: tuple[TaskOutcome | None, ...]
 
     @classmethod
-    def of(cls, tasks: Iterable[Task]) -> Slot:
+    def of(cls, tasks: Iterable[Task], expected: Expected = Expected.EXITS) -> Slot:
         """Return the slot of some tasks, in any order."""
         ordered = tuple(sorted(tasks, key=attrgetter("created")))
-        return cls(ordered, tuple(map(outcome_of, ordered)))
+        outcomes = [outcome_of(task, expected) for task in ordered]
+        if expected == Expected.SERVER_BY_GUESS:
+            exits = [i for i, task in enumerate(ordered) if task.exited_with_0 and not task.lost]
+            for first, second in pairwise(exits):
+                if ordered[second].seen - ordered[first].seen < LATELY:
+                    outcomes[first] = outcomes[second] = TaskOutcome.KEEPS_EXITING
+        return cls(ordered, tuple(outcomes))
 
     def ended(
         self,
@@ -111,12 +160,12 @@ class Slot:
 
     def runs(self, restart_delay: float) -> list[Run]:
         """Return the runs, oldest first, without those on nodes that are down."""
-        if TaskOutcome.COMPLETED not in self.outcomes:
+        if EXITS.isdisjoint(self.outcomes):
             return []
         tasks = [task for task in self.tasks if not task.lost]
         runs = []
         for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
-            if outcome_of(task) == TaskOutcome.COMPLETED and task.created:
+            if task.exited_with_0 and task.created:
                 runs.append(_run_of(task, before, after, restart_delay))
         return runs
 
@@ -160,16 +209,22 @@ class TaskHistory:
 
     service: Service
     slots: tuple[Slot, ...]
+    expected: Expected = Expected.EXITS
 
     @classmethod
-    def of(cls, service: Service, tasks: Iterable[Task]) -> TaskHistory:
-        """Return the history that a service's tasks show."""
+    def of(
+        cls, service: Service, tasks: Iterable[Task], record: RollRecord | None = None
+    ) -> TaskHistory:
+        """Return the history that a service's tasks show; ``record`` is of its latest rollout."""
+        expected = Expected.of(service, record)
         by_place: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
         for task in tasks:
             # A replicated job counts its slots from 0, which is otherwise that of a global service.
             place = (task.slot, "") if service.replicated_job else task.place
             by_place[place].append(task)
-        return cls(service, tuple(map(Slot.of, by_place.values())))
+        return cls(
+            service, tuple([Slot.of(each, expected) for each in by_place.values()]), expected
+        )
 
     @property
     def tasks(self) -> Iterator[Task]:
@@ -190,7 +245,7 @@ class TaskHistory:
 
     # --- is the service healthy? -----------------------------------------------------------------
 
-    def failure_loop(self, now: float) -> FailureLoop | None:
+    def loop_to_report(self, now: float) -> FailureLoop | None:
         """Return the loop in which the present spec's tasks fail; None without one.
 
         Between two crashes a service looks healthy. A loop is two failures in one slot since the
@@ -221,10 +276,24 @@ class TaskHistory:
                 continue
             crashed = slot.tasks[0]
             expires_at = crashed.created + RECOVERED
-            is_restart = crashed.created > self.service.written + _CREATED_WITHIN
+            is_restart = self._is_restart(crashed)
             if is_restart and now < expires_at and not self._explains_its_slot(crashed, now):
                 return FailureLoop(crashed, expires_at)
         return None
+
+    def unseen_restarts(self, now: float) -> Iterator[Task]:
+        """Yield the recent tasks that have replaced one of which Swarm has kept no trace."""
+        service = self.service
+        if service.update in MOVING:
+            return
+        for slot in self.slots:
+            if slot.outcomes not in _SHORT_HISTORIES or not self._is_restart(slot.tasks[0]):
+                continue
+            if not self._explains_its_slot(slot.tasks[0], now):
+                yield slot.tasks[0]
+
+    def _is_restart(self, task: Task) -> bool:
+        return task.created > self.service.written + _CREATED_WITHIN
 
     def is_coming_back(self) -> bool:
         """Return whether a missing task is on its way, as after a rollback.
@@ -260,7 +329,7 @@ class TaskHistory:
         """Yield the tasks that have failed within ``LATELY`` seconds."""
         return self.ended(FAILURES, after=now - LATELY)
 
-    def unrecovered_failures(self, version_id: str, now: float) -> Iterator[Task]:
+    def failures_delaying_success(self, version_id: str, now: float) -> Iterator[Task]:
         """Yield the tasks that failed on a version within ``RECOVERED``, as did one before them.
 
         Another secret or an update excuses nothing: only time shows that it has ended the failures.
@@ -269,6 +338,11 @@ class TaskHistory:
             # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
             if len(slot.ended(FAILURES, after=now - LATELY)) > 1:
                 yield from slot.ended(FAILURES, after=now - RECOVERED, having=[version_id])
+
+    def keeps_exiting_on(self, version_id: str, now: float) -> bool:
+        """Return whether a service that is only guessed to be a server may fail on a version."""
+        outcomes = [TaskOutcome.KEEPS_EXITING]
+        return any(self.ended(outcomes, after=now - LATELY, having=[version_id]))
 
     def unexplained_tasks(self, now: float) -> Iterator[Task]:
         """Yield the tasks, younger than ``RECOVERED``, whose predecessors may have crashed unseen.
@@ -298,7 +372,8 @@ class TaskHistory:
     def _explains_its_slot(self, task: Task, now: float) -> bool:
         """Return whether a task shows that Swarm has forgotten no recent crash before it."""
         service = self.service
-        if not (task.live or task.failed) or task.created <= now - LATELY:
+        has_failed = task.failed or outcome_of(task, self.expected) in FAILURES
+        if not (task.live or has_failed) or task.created <= now - LATELY:
             return True
         if task.created <= service.created + _CREATED_WITHIN:
             return True  # it is one of the service's first tasks
@@ -331,7 +406,7 @@ class TaskHistory:
 
     # --- is a version to blame? ------------------------------------------------------------------
 
-    def keeps_crashing(self, version_id: str, since: float, now: float) -> bool:
+    def blames_version(self, version_id: str, since: float, now: float) -> bool:
         """Return whether the service crashes on a version, by the tasks that ended after a time."""
         service = self.service
         if service.reruns or not service.desired_tasks:

@@ -57,6 +57,7 @@ ROLL = f"{PREFIX}roll."
 BLOCKED = f"{PREFIX}blocked."
 SEALED = f"{PREFIX}sealed."
 DEPLOY = f"{PREFIX}deploy."
+RESTARTS = f"{PREFIX}restarts."
 CHOSEN = f"{PREFIX}chosen."
 WAS_UP = f"{PREFIX}was_up."
 REFUSED = f"{PREFIX}refused."
@@ -189,4 +190,4 @@ def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     return by_service
 
 
-_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP)
+_BY_SERVICE = (f"{ASIDE}.", ROLL, BLOCKED, SEALED, DEPLOY, CHOSEN, WAS_UP, RESTARTS)

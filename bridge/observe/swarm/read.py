@@ -5,8 +5,7 @@ An object that is not understood becomes ``Unread``, and blocks only the secrets
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -28,8 +27,10 @@ from bridge.model.stored.requests import (
 from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
+from bridge.model.swarm.ended_tasks import with_completed, with_ends_dated, with_nodes_counted
 from bridge.model.swarm.file_fields import asks_of
 from bridge.model.swarm.fingerprint import FRAME, fingerprint, frame_of, setup_of, surroundings_of
+from bridge.model.swarm.health_check import time_to_fail
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
@@ -55,7 +56,6 @@ _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
 _MOST_READS = 3
 _TRUE = frozenset(("1", "t", "true"))
-_WANTED_STATES = frozenset(("ready", "running"))
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -118,7 +118,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     nodes_written = dict(_parse_each("node", raw_nodes, _node_written)[0])
     tasks = _with_reboots(tasks, rebooted_ids(tasks))
     all_nodes = _all_nodes(raw_nodes)
-    tasks = _with_paused_nodes(tasks, all_nodes)
+    tasks = _with_paused_nodes(with_ends_dated(tasks), all_nodes)
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
@@ -128,7 +128,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: Parsed) -> Seen
     secrets += removed_versions(secrets, dict(secret_indexes), state["copies"])
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
-    services = _with_completed(_with_nodes_counted(services, tasks), tasks)
+    services = with_completed(with_nodes_counted(services, tasks), tasks)
     consistent = after.copy()
     for unread in unread_tasks:
         consistent.pop(unread.service_id, None)
@@ -212,10 +212,10 @@ def _refresh_services(swarm: Swarm, observation: Seen, ids: Collection[str]) -> 
     if any(may_be_rebooted(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
     tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
-    tasks = _with_paused_nodes(tasks, observation.view.all_nodes)
+    tasks = _with_paused_nodes(with_ends_dated(tasks), observation.view.all_nodes)
     services = [service and _with_torn(service, after) for service in map(_service, raws)]
-    services = _with_nodes_counted(services, tasks)
-    view = _with_services(observation.view, ids, _with_completed(services, tasks), tasks)
+    services = with_nodes_counted(services, tasks)
+    view = _with_services(observation.view, ids, with_completed(services, tasks), tasks)
     return replace(observation, view=view, indexes={**observation.indexes, **after})
 
 
@@ -486,6 +486,7 @@ def _service(raw: Json) -> Service | None:
         restart_delay=policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO) / _NANO,
         always_restarts=_always_restarts(spec, restart),
         serves=_is_server(spec),
+        unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_seconds(raw.get("CreatedAt")),
@@ -540,30 +541,8 @@ def _is_server(spec: Json) -> bool:
     A server may exit with 0 too, when the engine stops it for being unhealthy. It is then down, not
     completed.
     """
-    test = (spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck") or {}).get("Test") or ["NONE"]
-    return test[0] != "NONE" or bool((spec.get("EndpointSpec") or {}).get("Ports"))
-
-
-def _with_completed(
-    services: Sequence[Service | None], tasks: Iterable[Task]
-) -> list[Service | None]:
-    """Mark the services whose latest task in each slot has exited with 0, and is not restarted."""
-    latest: dict[str, dict[tuple[int, str], Task]] = {
-        s.id: {} for s in services if s and s.may_complete
-    }
-    relevant = (task for task in tasks if task.service_id in latest)
-    for task in sorted(relevant, key=lambda task: (task.live and not task.ghost, task.seen)):
-        latest[task.service_id][task.place] = task
-    return [
-        replace(s, completed=True) if s and _have_completed(latest.get(s.id, {}).values()) else s
-        for s in services
-    ]
-
-
-def _have_completed(latest: Iterable[Task]) -> bool:
-    """Return whether tasks have all exited with 0, apart from those that left with their node."""
-    counted = (t for t in latest if t.state == "complete" or not (t.taken_away or t.ghost))
-    return {task.state for task in counted} == {"complete"}
+    has_check = time_to_fail(spec["TaskTemplate"]["ContainerSpec"]) > 0
+    return has_check or bool((spec.get("EndpointSpec") or {}).get("Ports"))
 
 
 def _kind(spec: Json) -> Kind:
@@ -571,36 +550,6 @@ def _kind(spec: Json) -> Kind:
     if "ReplicatedJob" in mode or "GlobalJob" in mode:
         return Kind.JOB
     return Kind.GLOBAL if "Global" in mode else Kind.REPLICATED
-
-
-def _with_nodes_counted(
-    services: Sequence[Service | None], tasks: Iterable[Task]
-) -> list[Service | None]:
-    """Return the services, the global ones with the number of nodes that should run a task.
-
-    The engine counts the tasks that it currently wants running. It wants none while each waits to
-    start: after a crash for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service
-    that crashes on every node would seem to be scaled to 0.
-    """
-    global_services = {s.id: s for s in services if s and s.kind == Kind.GLOBAL}
-    global_tasks = [task for task in tasks if task.service_id in global_services]
-    global_tasks.sort(key=lambda task: (task.desired_state in _WANTED_STATES, task.seen))
-    latest = {(task.service_id, task.node or task.id): task for task in global_tasks}
-    count = Counter(
-        service_id
-        for (service_id, _), task in latest.items()
-        if _should_run(task, global_services[service_id])
-    )
-    return [
-        replace(s, desired_tasks=count[s.id]) if s and s.id in global_services else s
-        for s in services
-    ]
-
-
-def _should_run(latest: Task, service: Service) -> bool:
-    """Return whether a node should run a task of a global service, judging by its latest task."""
-    given_up = latest.failed and not latest.lost and service.secret_ids <= latest.secret_ids
-    return latest.desired_state in _WANTED_STATES or given_up
 
 
 def _seconds(text: str | None) -> float:

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.task_history import FAILURES
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, Unknown, Unreadable
@@ -86,8 +87,10 @@ class Lookups:
         """
         outdated: set[str] = set()
         for service_id in swarm.open_records:
-            failed = (task for task in swarm.tasks_by_service.get(service_id, ()) if task.failed)
-            for task in failed:
+            service = swarm.service_by_id.get(service_id)
+            if service is None:
+                continue
+            for task in swarm.history_of(service).ended(FAILURES):
                 for secret_id in task.secret_ids & self._views.keys():
                     if self._views[secret_id].as_of < task.seen <= now:
                         outdated.add(secret_id)

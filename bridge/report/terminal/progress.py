@@ -182,7 +182,9 @@ def _roll(
 ) -> Roll:
     targets = frozenset(version.id for version in begun)
     service_tasks = swarm.tasks_by_service.get(service.id, ())
-    tasks = progress_of(service, service_tasks, targets)
+    tasks = progress_of(
+        service, service_tasks, targets, expected=swarm.history_of(service).expected
+    )
     moves = [
         VersionHistory(m).move(service.id, swarm.mirrors_of(m.instance, m.secret)) for m in begun
     ]

@@ -12,7 +12,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.swarm.links import Group, Key, Links, changed_keys, secret_key, service_key
 from bridge.model.swarm.service import LATELY
-from bridge.model.swarm.task_history import FAILURES, RECOVERED, outcome_of
+from bridge.model.swarm.task_history import EXITS, FAILURES, RECOVERED, outcome_of
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
@@ -90,7 +90,7 @@ def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
 def _judged_by_age(world: World, plan: Plan, since: float) -> Iterator[Key]:
     """Yield the services and secrets for which it matters how much time has passed since then."""
     for task in world.swarm.tasks:
-        has_failed_lately = task.seen > since - LATELY and outcome_of(task) in FAILURES
-        if has_failed_lately or task.created > since - RECOVERED:
+        may_have_failed = task.seen > since - LATELY and outcome_of(task) in FAILURES | EXITS
+        if may_have_failed or task.created > since - RECOVERED:
             yield task.service_id
     yield from (secret_key(condition.name) for condition in plan.conditions if condition.lost)

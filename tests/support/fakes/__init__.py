@@ -3,7 +3,7 @@
 ``tests/contract`` runs the same tests over these and over the real servers.
 """
 
-from tests.support.fakes.cluster import DUD, FATAL, FIRST, FLAWED, HASTY, LATE, POISON
+from tests.support.fakes.cluster import DUD, FATAL, FIRST, FLAWED, HASTY, LATE, POISON, Failing
 from tests.support.fakes.engine import FakeEngine
 from tests.support.fakes.leases import FakeLeases
 from tests.support.fakes.store import Clock, Json
@@ -20,6 +20,7 @@ __all__ = [
     "POISON",
     "Clock",
     "Crash",
+    "Failing",
     "FakeEngine",
     "FakeLeases",
     "FakeSwarm",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from math import inf
 
 from tests.support.fakes.store import Clock, Json, Store, copied, secrets_of
@@ -35,6 +36,14 @@ _GONE = "starting container failed: unable to get secret from secret store: secr
 _OWNER = 'starting container failed: strconv.Atoi: parsing "{}": invalid syntax'
 
 
+class Failing(StrEnum):
+    """The ways in which an application with a health check fails. Any other one crashes."""
+
+    CRASH = "crash"
+    HEALTH_STOP = "health stop"  # it turns unhealthy, and exits with 0 when the engine stops it
+    NEVER_HEALTHY = "never healthy"  # the same, without having reached ``running``
+
+
 class Cluster:
     """Nodes, with agents that bring their tasks to the desired state.
 
@@ -51,6 +60,7 @@ class Cluster:
         rejected: Contents on which tasks fail from now on, also those that have run for long.
         started: Ids of each service and Docker secret with which a process was started.
         failed: Ids of the Docker secrets that a task had when it failed, even a forgotten one.
+        crashed: Ids of the tasks whose application failed, in any of the ways of ``Failing``.
     """
 
     def __init__(self, store: Store, nodes: int) -> None:
@@ -68,6 +78,8 @@ class Cluster:
         self.rejected: set[str] = set()
         self.started: set[tuple[str, str]] = set()
         self.failed: set[str] = set()
+        self.crashed: set[str] = set()
+        self.failing = Failing.CRASH
         self._since: dict[str, float] = {}
         self._run_lengths: dict[str, float] = {}
         self._secrets_on_nodes: set[tuple[str, str]] = set()
@@ -164,15 +176,43 @@ class Cluster:
             if FATAL in self._contents(task):
                 self._set_status(task, "failed", _FATAL_EXIT)
             elif self._fails(task) or (self._completes(task) and FLAWED in self._contents(task)):
-                self._set_status(task, "failed", EXIT)
+                self._fail(task)
             elif self._completes(task):
                 self._set_status(task, "complete")
         elif task["DesiredState"] != "ready" and not self._is_starting(task):
-            error = self._refusal(task)
-            if error:
-                self._set_status(task, "failed", error)
-            else:
-                self.run(task)
+            self._start_process(task)
+
+    def _start_process(self, task: Json) -> None:
+        error = self._refusal(task)
+        if error:
+            self._set_status(task, "failed", error)
+        elif self._failing(task) == Failing.NEVER_HEALTHY and self._fails(task, age=0):
+            self._stay_unhealthy(task)
+        else:
+            self.run(task)
+
+    def _failing(self, task: Json) -> Failing:
+        return self.failing if "Healthcheck" in task["Spec"]["ContainerSpec"] else Failing.CRASH
+
+    def _stay_unhealthy(self, task: Json) -> None:
+        self._started(task)
+        if task["Status"]["State"] != "starting":
+            self._set_status(task, "starting")
+        if self._clock() > self._since.setdefault(task["ID"], self._clock()):
+            self._fail(task)
+
+    def _fail(self, task: Json) -> None:
+        if self._failing(task) == Failing.CRASH:
+            self._set_status(task, "failed", EXIT)
+        else:
+            self.crashed.add(task["ID"])
+            self._set_status(task, "complete")
+
+    def report_ended_tasks_again(self) -> None:
+        """Date the ended tasks anew, as an engine does that restarts."""
+        for task in filter(ended, self.tasks):
+            if not self.is_down(task):
+                task["Status"]["Timestamp"] = task["UpdatedAt"] = self._clock.text
 
     def _is_starting(self, task: Json) -> bool:
         if self._name(task) not in self.slow:
@@ -204,8 +244,9 @@ class Cluster:
     def _contents(self, task: Json) -> set[str]:
         return {self._store.data[ref["SecretID"]].decode() for ref in secrets_of(task["Spec"])}
 
-    def _fails(self, task: Json) -> bool:
-        age = self._clock() - self._since[task["ID"]]
+    def _fails(self, task: Json, age: float | None = None) -> bool:
+        if age is None:
+            age = self._clock() - self._since[task["ID"]]
         held = self._contents(task)
         service = self._store.services.get(task["ServiceID"])
         ill = service is not None and service["Spec"]["Name"] in self.sick and age <= 1
@@ -249,7 +290,9 @@ class Cluster:
         task["UpdatedAt"] = self._clock.text
         if error:
             task["Status"]["Err"] = error
-        if state == "failed":
+        if error == EXIT:
+            self.crashed.add(task["ID"])
+        if state == "failed" or task["ID"] in self.crashed:
             self.failed.update(ref["SecretID"] for ref in secrets_of(task["Spec"]))
 
     def forget(self) -> None:

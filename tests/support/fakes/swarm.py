@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import Concealed
-from tests.support.fakes.cluster import Cluster
+from tests.support.fakes.cluster import Cluster, Failing
 from tests.support.fakes.orchestrator import Orchestrator
 from tests.support.fakes.store import (
     Clock,
@@ -97,6 +97,7 @@ class FakeSwarm:
         self.rejected = self._cluster.rejected
         self.started = self._cluster.started
         self.failed = self._cluster.failed
+        self.crashed = self._cluster.crashed
 
     def contents(self) -> bytes:
         """Serialize all state that the bridge can read; equal bytes mean equal answers."""
@@ -318,6 +319,8 @@ class FakeSwarm:
             "UpdateConfig": {**quick, "FailureAction": action, **update},
             "RollbackConfig": rollback_config,
         }
+        if self._cluster.failing != Failing.CRASH:
+            spec["TaskTemplate"]["ContainerSpec"]["Healthcheck"] = {"Test": ["CMD", "probe"]}
         if job:
             del spec["UpdateConfig"], spec["RollbackConfig"]
             spec["Mode"] = {
@@ -405,6 +408,19 @@ class FakeSwarm:
     def keep_history(self, limit: int) -> None:
         """Do as ``docker swarm update --task-history-limit``."""
         self._cluster.history = limit
+
+    def fail_by(self, failing: Failing) -> None:
+        """Choose how the tasks fail that have a health check; later services get one for it."""
+        self._cluster.failing = failing
+
+    def has_failed(self, task: Json) -> bool:
+        """Return whether a task has failed, even if it then exited with 0."""
+        return task["Status"]["State"] == "failed" or task["ID"] in self.crashed
+
+    @_changes
+    def report_ended_tasks_again(self) -> None:
+        """Rewrite the times of ended tasks, as an engine does that restarts."""
+        self._cluster.report_ended_tasks_again()
 
     def take_back_at_once(self) -> None:
         """Roll back failed updates before their failed tasks are replaced."""

@@ -6,6 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.model.configuration.desired import ServiceKind
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.ended_tasks import with_ends_dated
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory, TaskOutcome, outcome_of
 from tests.support.builders import NOW, service_of, task_of
@@ -45,24 +48,59 @@ def test_each_task_has_one_outcome(how, outcome):
     assert outcome_of(ended(1, **how)) == outcome
 
 
-@pytest.mark.parametrize(
-    ("tasks", "unhealthy", "must_stay_up", "blamed"),
-    [
-        ([ended(20, **CRASH), ended(10, **CRASH)], True, True, True),
-        ([ended(20, **NO_IMAGE), ended(10, **NO_IMAGE)], True, True, False),
-        ([ended(210, **CRASH), ended(200, **CRASH)], True, False, True),
-        ([ended(20, **CRASH, lost=True), ended(10, **CRASH, lost=True)], True, True, False),
-        ([ended(710, **CRASH), ended(700, **CRASH)], False, False, False),
-        ([ended(10, **CRASH)], False, False, False),
-        ([ended(20, state="complete"), ended(10, state="shutdown")], False, False, False),
-    ],
-    ids=["loop", "no image", "200 s ago", "node down since", "long ago", "once", "no failure"],
-)
-def test_only_crashes_blame_but_any_failure_leaves_a_doubt(tasks, unhealthy, must_stay_up, blamed):
-    history = TaskHistory.of(API, [*tasks, running(5)])
-    assert bool(history.failure_loop(NOW)) == unhealthy
-    assert any(history.unrecovered_failures("id-db_v2", NOW)) == must_stay_up
-    assert history.keeps_crashing("id-db_v2", 0.0, NOW) == blamed
+STAYED_UP = RollRecord(before=(), index=1, at="")
+HAD_RUNS = replace(STAYED_UP, run=5.0)
+KINDS = {
+    "unknown": (API, None),
+    "server": (replace(API, declared=ServiceKind.SERVER), HAD_RUNS),
+    "checked": (replace(API, serves=True), None),
+    "guessed": (API, STAYED_UP),
+    "worker": (replace(API, declared=ServiceKind.WORKER, serves=True), STAYED_UP),
+    "checked worker": (replace(API, serves=True), HAD_RUNS),
+}
+STOPS = [ended(20, state="complete"), ended(10, state="complete")]
+AFTER_AN_HOUR = [ended(20, state="complete", created=NOW - 3600), STOPS[1]]
+REWRITTEN = [
+    ended(1700, **CRASH, seen=NOW - 6),
+    ended(1690, **CRASH, seen=NOW - 6),
+    ended(1680, state="shutdown", seen=NOW - 6),
+]
+HISTORIES = {
+    # kind, ended tasks: whether to report, to delay success, and to blame
+    "loop": ("unknown", [ended(20, **CRASH), ended(10, **CRASH)], True, True, True),
+    "no image": ("unknown", [ended(20, **NO_IMAGE), ended(10, **NO_IMAGE)], True, True, False),
+    "200 s ago": ("unknown", [ended(210, **CRASH), ended(200, **CRASH)], True, False, True),
+    "node down since": (
+        "unknown",
+        [ended(20, **CRASH, lost=True), ended(10, **CRASH, lost=True)],
+        True,
+        True,
+        False,
+    ),
+    "long ago": ("unknown", [ended(710, **CRASH), ended(700, **CRASH)], False, False, False),
+    "once": ("unknown", [ended(10, **CRASH)], False, False, False),
+    "no failure": ("unknown", [STOPS[0], ended(10, state="shutdown")], False, False, False),
+    "rewritten times": ("unknown", REWRITTEN, False, False, False),
+    "stops of a server": ("server", STOPS, True, True, True),
+    "stops with a check": ("checked", STOPS, True, True, True),
+    "stops that are new": ("guessed", STOPS, True, True, False),
+    "rare exits": ("guessed", [ended(900, state="complete"), STOPS[1]], False, False, False),
+    "a server's long run": ("server", AFTER_AN_HOUR, True, True, True),
+    "a long run with a check": ("checked", AFTER_AN_HOUR, False, False, False),
+    "runs of a worker": ("worker", STOPS, False, False, False),
+    "runs as before": ("checked worker", STOPS, False, False, False),
+    "runs before any rollout": ("unknown", STOPS, False, False, False),
+}
+
+
+@pytest.mark.parametrize("case", HISTORIES)
+def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
+    kind, tasks, unhealthy, must_stay_up, blamed = HISTORIES[case]
+    service, record = KINDS[kind]
+    history = TaskHistory.of(service, with_ends_dated([*tasks, running(5)]), record)
+    assert bool(history.loop_to_report(NOW)) == unhealthy
+    assert any(history.failures_delaying_success("id-db_v2", NOW)) == must_stay_up
+    assert history.blames_version("id-db_v2", 0.0, NOW) == blamed
 
 
 @pytest.mark.parametrize(
@@ -95,3 +133,13 @@ def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
     hasty = replace(ended(19, state="complete"), created=NOW - 30)
     (runs,) = TaskHistory.of(API, [replaced, hasty]).runs_by_slot()
     assert [run.seconds for run in runs] == [1.0]
+
+
+def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash():
+    old = ended(10, **CRASH, created=NOW - 3600)
+    beside = replace(ended(1800, **CRASH), secret_ids=frozenset({"id-db_v3"}))
+    assert with_ends_dated([old, beside, running(9)])[0].seen == NOW - 10
+
+
+def test_a_replaced_task_ends_after_its_successor_was_created():
+    assert with_ends_dated([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10

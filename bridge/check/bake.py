@@ -1,0 +1,44 @@
+"""Checks that a service's bake outlasts a failing health check."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import ceil
+
+from bridge.keys.durations import duration_text
+from bridge.model.configuration.desired import Rollout
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.health_check import time_to_fail
+from bridge.model.swarm.service import Service
+from bridge.setup.advice import Json, health_check_of
+
+
+def check_bake(
+    service: Service, raw: Json, image: Json | None, rollout: Rollout
+) -> Iterator[Finding]:
+    """Warn if a value that passes only the first probe would be confirmed.
+
+    Args:
+        raw: The service as the engine lists it.
+        image: Its image as the engine inspects it; None if that is not known.
+    """
+    container = raw["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
+    check = health_check_of(container, image) or container.get("Healthcheck")
+    needed = time_to_fail({**container, "Healthcheck": check})
+    bake = max(rollout.bake_for(service.unhealthy_after), service.monitor)
+    if service.exits or needed <= bake:
+        return
+    if rollout.is_bake_set:
+        remedy = "raise `rollout.bake`"
+        if needed <= service.unhealthy_after:
+            remedy += " or remove it"
+    elif needed > rollout.timeout:
+        remedy = "raise `rollout.timeout`"
+    else:
+        remedy = "repeat the image's `interval`, `timeout` and `retries` in its `healthcheck`"
+    message = (
+        f"its health check may need {duration_text(ceil(needed))} to stop a task, and its bake"
+        f" takes {duration_text(bake)}: a value that passes only the first probe would be"
+        f" confirmed; {remedy}"
+    )
+    yield Finding(Level.WARNING, service.name, message)

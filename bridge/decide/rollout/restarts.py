@@ -1,0 +1,69 @@
+"""Reports a crash loop that a task history below 3 hides. It blames no version.
+
+Each read then shows one young task, which may be the first. The leader notes its creation in a
+label, so that every process knows the next one for a repetition.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.workers import seems_a_worker
+from bridge.model.cycle.actions import Annotate
+from bridge.model.reasons import Reason
+from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import LATELY
+from bridge.model.versions.labels import RESTARTS
+
+_MOST_SLOTS = 10
+
+
+def hidden_loop_expiry(rollout: ServiceRollout) -> float | None:
+    """Return until when the restarts of a service count as a loop; None if they do not."""
+    if not any(rollout.history.unseen_restarts(rollout.context.now)):
+        return None
+    repeated = (times for times in _present(rollout).values() if len(times) > 1)
+    return max((times[0] + LATELY for times in repeated), default=None)
+
+
+def restart_marks(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
+    """Note the new restarts of each service on one of its versions."""
+    for rollout in rollouts:
+        service = rollout.service
+        if service.torn or not any(rollout.history.unseen_restarts(rollout.context.now)):
+            continue
+        keeper, restarts = _keeper(rollout), _present(rollout)
+        if keeper and restarts and restarts != _stored(rollout):
+            why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
+            put = {RESTARTS + service.id: write_restarts(restarts)}
+            yield Annotate.on(keeper, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
+def _keeper(rollout: ServiceRollout) -> SecretVersion | None:
+    return min(rollout.versions, key=lambda version: version.secret, default=None)
+
+
+def _stored(rollout: ServiceRollout) -> Restarts:
+    """Return the noted restarts that are recent, and younger than the latest update."""
+    service, context, keeper = rollout.service, rollout.context, _keeper(rollout)
+    labels = context.swarm.secret_by_id[keeper.id].labels if keeper else {}
+    since = max(service.update_started, context.now - LATELY)
+    restarts = {}
+    for slot, times in read_restarts(labels.get(RESTARTS + service.id, "{}")).items():
+        if recent := tuple(time for time in times if time > since):
+            restarts[slot] = recent
+    return restarts
+
+
+def _present(rollout: ServiceRollout) -> Restarts:
+    """Return the noted restarts together with those that this read shows."""
+    if rollout.service.exits or seems_a_worker(rollout.service, rollout.context.swarm):
+        return {}
+    restarts = dict(_stored(rollout))
+    for task in rollout.history.unseen_restarts(rollout.context.now):
+        slot = str(task.slot or task.node)
+        if slot in restarts or len(restarts) < _MOST_SLOTS:
+            restarts[slot] = tuple(sorted({*restarts.get(slot, ()), task.created})[-2:])
+    return restarts

@@ -1,0 +1,34 @@
+"""The time that a health check needs to stop a task."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+_NANO = 1_000_000_000
+
+# The engine's defaults.
+_INTERVAL = 30 * _NANO
+_TIMEOUT = 30 * _NANO
+_RETRIES = 3
+_STOP_GRACE_PERIOD = 10 * _NANO
+
+TIMINGS = ("Interval", "Timeout", "Retries")
+
+
+def time_to_fail(container: Mapping[str, Any]) -> float:
+    """Return the most seconds for which a task stays ``running`` after its last good probe.
+
+    Each probe may hang until its timeout, as one does that waits for a database. The start period
+    does not count: it ends with the first good probe. The result is 0 without a health check.
+
+    Args:
+        container: A ``ContainerSpec``. Timings without a test apply to the image's test.
+    """
+    check = container.get("Healthcheck") or {}
+    test = check.get("Test") or []
+    if test[:1] == ["NONE"] or not (test or any(map(check.get, TIMINGS))):
+        return 0.0
+    one_probe = (check.get("Interval") or _INTERVAL) + (check.get("Timeout") or _TIMEOUT)
+    all_probes = (check.get("Retries") or _RETRIES) * one_probe
+    return float(all_probes + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)) / _NANO

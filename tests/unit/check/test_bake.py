@@ -1,0 +1,33 @@
+"""``check`` warns of a bake that ends before a health check could have failed."""
+
+import pytest
+
+from bridge.check.bake import check_bake
+from bridge.model.configuration.desired import Rollout
+from bridge.model.swarm.health_check import time_to_fail
+from tests.support.builders import service_of
+
+DEFAULTS = {"Test": ["CMD", "probe"]}
+QUICK = {"Interval": 2 * 10**9, "Timeout": 10**9, "Retries": 2}
+
+
+@pytest.mark.parametrize(
+    ("in_spec", "in_image", "rollout", "remedy"),
+    [
+        (None, None, Rollout(), None),
+        (DEFAULTS, None, Rollout(), None),
+        (DEFAULTS, None, Rollout(is_bake_set=True), "`rollout.bake` or remove it"),
+        (DEFAULTS, None, Rollout(timeout=60.0), "`rollout.timeout`"),
+        (DEFAULTS | QUICK, None, Rollout(is_bake_set=True), None),
+        (None, DEFAULTS, Rollout(), "in its `healthcheck`"),
+        (None, DEFAULTS, Rollout(is_bake_set=True), "`rollout.bake`"),
+        ({"Retries": 3}, DEFAULTS, Rollout(), None),
+        ({"Test": ["NONE"]}, DEFAULTS, Rollout(), None),
+    ],
+)
+def test_a_short_bake_gets_the_remedy_that_lengthens_it(in_spec, in_image, rollout, remedy):
+    container = {"Healthcheck": in_spec}
+    service = service_of("api", unhealthy_after=time_to_fail(container))
+    raw = {"Spec": {"TaskTemplate": {"ContainerSpec": container}}}
+    findings = list(check_bake(service, raw, {"Config": {"Healthcheck": in_image}}, rollout))
+    assert [finding.message.endswith(remedy) for finding in findings] == [True] * bool(remedy)
