@@ -104,7 +104,10 @@ class Promises(CrashLoops):
         if before["TaskTemplate"] == after["TaskTemplate"]:
             assert before["Labels"].get(WOKEN) != after["Labels"].get(WOKEN)
             status = self.swarm.service(service_id).get("UpdateStatus") or {}
-            assert self.nodes_down() or status.get("State") == "paused"
+            raw = self.swarm.service(service_id)
+            is_up = len(self.up_to_date(raw)) >= replicas_of(raw)
+            restarts_nothing = status.get("State") == "rollback_paused" and is_up
+            assert self.nodes_down() or status.get("State") == "paused" or restarts_nothing
             return
         versions = self.look().mirror_by_id
         had, gets = self.version_ids(ids(before)), self.version_ids(ids(after))
