@@ -42,7 +42,9 @@ SLOW_UNIT_TESTS = frozenset(
         # Each test runs dozens or hundreds of whole cycles on servers in memory.
         "decide/reuse/test_planner.py",
         "decide/rollout/test_chosen.py",
+        "decide/rollout/test_recovery.py",
         "decide/rollout/test_repairs.py",
+        "decide/services/test_health_stops.py",
         "decide/test_adopted_alias.py",
         "decide/test_aliases.py",
         "decide/test_clean_up.py",

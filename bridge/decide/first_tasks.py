@@ -18,7 +18,7 @@ from bridge.decide.versions.target import Target
 from bridge.decide.versions.use import untried_by
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import By, Quarantine, aside_label
+from bridge.model.stored.marks import By, Quarantine, Tries, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING
 from bridge.model.swarm.task_history import CRASHES, TaskOutcome
@@ -27,7 +27,7 @@ from bridge.model.text.times import moment, timestamp
 START_OF_DATABASE = 30.0
 """Seconds after a scale-up in which crashes are reported, but cause no rollback.
 
-The rotation may be hours old, and its former password revoked: a rollback would keep it down.
+The rotation may be hours old, and its former password revoked: a rollback would delay its start.
 """
 
 
@@ -49,7 +49,8 @@ def first_task_marks(
         else:
             by, failure = By.FAILURE, _job_failure(rollout, version)  # no rollout can try it again
         if failure and _has_rollback_target(rollout, version):
-            mark = Quarantine(by, timestamp(context.now), failure)
+            at = timestamp(context.now)
+            mark = Quarantine(by, at, failure, tries=Tries(frame=service.frame, at=at))
             why = f"set aside for {service.name}: {failure}"
             put = {aside_label(service.id): mark.write()}
             yield Annotate.on(version, reason=Reason.ROLL_FAILED, why=why, put=put)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import STATE_IS_LOST, Context
+from bridge.decide.rollout import recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage, is_crashing
 from bridge.decide.rollout.exceptions import Gate, passes
@@ -31,7 +32,6 @@ from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, UpdateState
-from bridge.model.swarm.task_history import CRASHES, RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
@@ -356,7 +356,12 @@ def _damped_until(binding: Binding, context: Context) -> float | None:
     if binding.swap is None:
         return None
     sent_times = context.memory.rolls.get((binding.service.id, binding.swap.to_id), ())
-    repeats = sum(sent_at > context.now - FORGOTTEN_AFTER for sent_at in sent_times) - 1
+    since = context.now - FORGOTTEN_AFTER
+    for version in filter(None, (binding.current, binding.wanted)):
+        tries = version.tries_on(binding.service.id)
+        if tries and tries.count:
+            since = max(since, moment(tries.at))  # the bridge's own tries have their own pauses
+    repeats = sum(sent_at > since for sent_at in sent_times) - 1
     if repeats < 1:
         return None  # the first repair is sent at once
     longest = LONGEST_DAMPING
@@ -365,6 +370,10 @@ def _damped_until(binding: Binding, context: Context) -> float | None:
     elif binding.has_ended or (binding.damage and is_crashing(binding.service, context)):
         longest = min(DAMPING_IN_LOCKOUT, context.rollout.timeout)  # as for a new generation
     return sent_times[-1] + backoff_delay(repeats, FIRST_DAMPING, longest)
+
+
+def _fails_on_both(case: _Case, binding: Binding) -> Hold | None:
+    return recovery.hold_rollback(case.rollout, binding)
 
 
 GATES = (
@@ -382,7 +391,12 @@ GATES = (
     _blocked,
     _drift_held,
     _damped,
+    _fails_on_both,
 )
+
+
+def _next_try(case: _Case) -> Iterator[Hold]:
+    return recovery.hold_tries(case.rollout)
 
 
 def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
@@ -477,16 +491,9 @@ def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
 
 
 def _has_recovered(rollout: ServiceRollout) -> bool:
-    """Return whether a service stays up after its rollback, although Swarm has paused that.
-
-    A database that starts late makes the first task of the rollback fail too.
-    """
-    if rollout.status.lacks_tasks or not all(c.record.back for c in rollout.status.changes):
-        return False
-    since = rollout.context.now - RECOVERED
-    if rollout.service.update_started > since:
-        return False  # Swarm may have forgotten the crash for which it has just paused
-    return not any(rollout.history.ended(CRASHES, after=since))
+    """Return whether a service stays up after its rollback, although Swarm has paused that."""
+    is_back = all(change.record.back for change in rollout.status.changes)
+    return is_back and recovery.has_stayed_up(rollout)
 
 
 def _is_unchanged_value(binding: Binding) -> bool:
@@ -500,9 +507,9 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
     # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
     suspects.sort(key=_is_unchanged_value)
     moving = rollout.moving or rollout.service.update in MOVING
-    stopped = bool(rollout.status.changes) and not moving and not _has_recovered(rollout)
-    if rollout.unhealthy or stopped:
-        if not moving and _tries_while_down(rollout, suspects):
+    stopped = bool(rollout.status.changes) and not moving
+    if suspects and (rollout.unhealthy or stopped) and not _has_recovered(rollout):
+        if not moving and _cure_only_together(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"
         for binding in suspects:
@@ -515,31 +522,6 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
         suspects = suspects[1:]  # the first one has its try now
     for binding in suspects:
         yield binding.held(Reason.TRIED_ALONE, _OTHER_FIRST, waits=True)
-
-
-def _tries_while_down(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether suspects are tried now, since the service may not recover without them."""
-    if _may_be_down_for_its_rollback(rollout, suspects):
-        if rollout.context.now >= rollout.overdue_at:
-            return True
-        rollout.wake.append(rollout.overdue_at)
-    return _cure_only_together(rollout, suspects)
-
-
-def _may_be_down_for_its_rollback(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
-    """Return whether no task stays up without the suspects, which came without a rollout.
-
-    Nothing shows that it was running on the former values, which may have been revoked long ago.
-    A rollback that Swarm has paused leaves tasks on the suspects; those say nothing about it.
-    """
-    if not suspects:
-        return False
-    since = rollout.context.now - RECOVERED
-    suspect_ids = {binding.wanted.id for binding in suspects if binding.wanted}
-    for task in rollout.history.tasks:
-        if task.running and task.seen <= since and suspect_ids.isdisjoint(task.secret_ids):
-            return False
-    return all(b.wanted and b.wanted.came_without_rollout(rollout.service.id) for b in suspects)
 
 
 def _cure_only_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
@@ -685,6 +667,7 @@ def _is_unapproved(binding: Binding, context: Context) -> bool:
 
 RULES = (
     _needs_approval,  # first, or others would wait for the turn of a change that it then holds
+    _next_try,
     _one_candidate_at_a_time,
     _urgent_suspects_first,
     _suspects_alone,

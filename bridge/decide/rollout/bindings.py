@@ -24,6 +24,7 @@ from bridge.decide.rollout.rollback import (
     steps_without_target,
 )
 from bridge.decide.services.files import Files, files_of, obstacle
+from bridge.decide.services.outage import may_end_outage
 from bridge.decide.versions.target import Target, is_to_be_replaced
 from bridge.model.advice.step import (
     Step,
@@ -71,6 +72,7 @@ class Binding:
         is_repair: Whether ``wanted`` mends that damage, and is nothing new to the service.
         repair: The change to the last good version, which takes this one's place if it is held.
         postponed: The held change to a newer version, if this rollback or repair takes its place.
+        ends_outage: Whether no task stays up, and ``wanted`` has failed without a verdict.
     """
 
     service: Service
@@ -89,6 +91,7 @@ class Binding:
     is_repair: bool = False
     repair: Binding | None = None
     postponed: Binding | None = None
+    ends_outage: bool = False
 
     @property
     def name(self) -> str:
@@ -216,6 +219,7 @@ def bindings_by_service(
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(forgotten_version_ids(target, swarm))
+        has_failures = any(version.asides or version.failed for version in target.mirrors)
         for service in _users(unlisted_ids, listed, swarm):
             files = files_of(
                 service,
@@ -232,6 +236,8 @@ def bindings_by_service(
             binding = _with_alias(_hold_forbidden(binding, entries, context), context)
             if damage := damage_of(service, target, binding.current, files, context):
                 binding = _with_repair(replace(binding, damage=damage), files, entries, context)
+            if has_failures:
+                binding = _with_outage(binding, files, context)
             by_service.setdefault(service.id, {})[secret.name] = binding
     for bindings in by_service.values():
         bindings.update(hold_conflicts(bindings, swarm))
@@ -294,6 +300,28 @@ def _with_repair(
         repair = _bind_forward(replace(unchanged, wanted=version), version, swarm, alone=False)
         if _hold_forbidden(repair, entries, context).swap:
             return replace(binding, repair=replace(repair, postponed=binding))
+    return binding
+
+
+def _with_outage(binding: Binding, files: Files, context: Context) -> Binding:
+    """Mark the change that may end an outage, or add one for the case that this one is held."""
+    service, target = binding.service, binding.target
+    if binding.is_rollback or binding.repair:
+        return binding
+    for version in target.mirrors:
+        if not may_end_outage(version, service, context) or target.why_withheld(version):
+            continue
+        if version == binding.wanted:
+            return replace(binding, ends_outage=bool(binding.swap))
+        if binding.damage or target.secret.leased:
+            break  # the wanted version passes the holds by itself
+        # A newer version comes first, but may wait for a window or an approval.
+        earlier = replace(binding, files=files, swap=None, hold=None, wanted=version)
+        if version.has_a_try_left(service.id) and _may_replace_change(
+            earlier, version, context.swarm
+        ):
+            repair = _bind_forward(earlier, version, context.swarm, alone=True)
+            return replace(binding, repair=replace(repair, ends_outage=True, postponed=binding))
     return binding
 
 

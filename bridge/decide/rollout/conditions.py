@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bridge.decide.rollout import recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.jobs import either_kind, left_at_zero, steps_to_run
 from bridge.decide.rollout.outlook import Outlook, outlook_of
@@ -266,6 +267,9 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         message = _failure_message(rollout, binding, newest, mark.why)
     has_failed_here = mark.by in FAILURES and service.id in newest.asides
     has_recovered = has_failed_here and _is_back(rollout, binding, newest)
+    is_undecided = recovery.awaits_recovery(binding)
+    if is_undecided:
+        message += f" {recovery.outlook(rollout, binding)}."
     finding = StatusFinding(
         rank=Rank.VERSION_FAILED,
         secret=binding.name,
@@ -274,7 +278,8 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         reason=REASONS[mark.by],
         message=message,
         is_named=has_failed_here,
-        error=cause_of_failure(mark.why) if has_recovered else "",
+        error=cause_of_failure(mark.why) if has_recovered and not is_undecided else "",
+        steps=recovery.WITHOUT_VERDICT if is_undecided else (),
     )
     rollout.add(finding)
 

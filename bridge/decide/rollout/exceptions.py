@@ -19,6 +19,7 @@ class Need(Enum):
     EXPIRING = auto()  # its credential is about to expire, or no longer works
     ENDED = auto()  # its credential is retired, revoked or expired
     LEAKED = auto()  # an operator wants its credential revoked at once
+    OUTAGE = auto()  # no task stays up, and the version that it failed on first has no verdict
 
 
 class Gate(Enum):
@@ -38,6 +39,7 @@ class Gate(Enum):
     TURN = auto()  # another secret is rolled back first, or its failing version is replaced
     SOLO_UPDATE = auto()  # a suspect's try, or the update that frees an alias, carries nothing else
     HEALTH = auto()  # a suspect is tried only on a healthy service
+    NEXT_TRY = auto()  # the pause before a version without a verdict is tried again
     ALIAS_SWITCH = auto()  # a service that a deploy sent back stays on the alias until the switch
 
 
@@ -59,6 +61,7 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
 
 _ROLLBACK: _Row = {Need.ROLLBACK: _always}
 _EXPIRING: _Row = {Need.EXPIRING: _always}
+_OUTAGE: _Row = {Need.OUTAGE: _always}
 _REPAIRS: _Row = dict.fromkeys(Damage, _is_repair)
 _LOST_FILES: _Row = {
     Damage.MISSING_FILE: _is_repair_or_last_resort,
@@ -71,22 +74,37 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
     Gate.PAUSE: {**_ROLLBACK, Damage.REMOVED_SECRET: _is_repair},
     Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
     # These say when tasks may restart, and a broken service has none to spare from that.
-    Gate.WINDOW: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.ENDED: _always},
-    Gate.SETTLE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    Gate.WINDOW: {
+        **_OUTAGE,
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Need.ENDED: _always,
+    },
+    Gate.SETTLE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
     # These doubt the new version itself, so it is no last resort.
-    Gate.APPROVAL: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
-    Gate.WAVE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
+    Gate.APPROVAL: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS},
+    Gate.WAVE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.SUSPECT_ELSEWHERE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.VAULT_DOWN: {**_ROLLBACK, **_REPAIRS},
     Gate.STUCK_UPDATE: {**_EXPIRING, **_REPAIRS, **_LOST_FILES},
     Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
-    Gate.BAKE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
+    Gate.BAKE: {
+        **_OUTAGE,
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Need.LEAKED: _always,
+    },
     Gate.ALIAS_SWITCH: {**_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES, Need.LEAKED: _always},
     # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).
     Gate.TURN: {**_ROLLBACK, **_REPAIRS, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
     Gate.SOLO_UPDATE: {**_REPAIRS, Damage.REMOVED_SECRET: _always},
     # The service may never recover without the suspect.
-    Gate.HEALTH: {**_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
+    Gate.HEALTH: {**_OUTAGE, **_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
+    Gate.NEXT_TRY: {**_EXPIRING, Need.ENDED: _always, Damage.REMOVED_SECRET: _always},
 }
 """The condition under which a change with a need passes a gate. Without an entry it is held."""
 
@@ -108,5 +126,7 @@ def _needs(binding: Binding) -> Iterator[Need | Damage]:
         yield Need.ENDED
     if binding.leaked:
         yield Need.LEAKED
+    if binding.ends_outage:
+        yield Need.OUTAGE
     if binding.damage:
         yield binding.damage

@@ -10,6 +10,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import count_before_scaling
+from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
@@ -18,7 +19,7 @@ from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries, aside_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment, timestamp
@@ -51,11 +52,28 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
             why = "its failure may have had another cause, so it is tried alone"
-            put[aside_label(service.id)] = Quarantine(By.SUSPECT, at, why, tried=True).write()
+            suspect = Quarantine(
+                By.SUSPECT, at, why, tried=True, tries=_counted(rollout, binding, version)
+            )
+            put[aside_label(service.id)] = suspect.write()
         written = version.open_record(service.id)
         if binding.alone or not written or replace(written, at=at) != record:
             why = f"{service.name} is about to be rolled to it"
             yield Annotate.on(version, reason=Reason.NEW_VERSION, why=why, put=put)
+
+
+def _counted(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> Tries | None:
+    """Return a version's tries with the one that begins now."""
+    service = rollout.service
+    tries = version.tries_on(service.id)
+    if tries is None or not awaits_recovery(binding):
+        return tries
+    return Tries(
+        frame=service.frame,
+        at=timestamp(rollout.context.now),
+        count=count_of_tries(rollout) + 1,
+        on_healthy=tries.on_healthy + (not binding.ends_outage),
+    )
 
 
 def is_retry_of_block(binding: Binding) -> bool:
@@ -103,7 +121,9 @@ def _new_record(
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
         # no file at first, and that fact is kept.
         return replace(record, back=inherited != ())
-    if replaced:
+    if binding.ends_outage or awaits_recovery(binding):
+        record = replace(record, unhealthy=binding.ends_outage)
+    elif replaced:
         record = replace(record, unhealthy=replaced.unhealthy)  # as it was before that rollout
     present = tuple(ref.recorded() for ref in binding.files.references)
     before = present if inherited is None else inherited
@@ -132,7 +152,7 @@ def _recovers_from_a_try(rollout: ServiceRollout, binding: Binding, version: Sec
 
 def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
     """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
-    if rollout.status.changes:
+    if rollout.status.changes or any(map(awaits_recovery, rollout.ready)):
         return False
     return not any(b.is_rollback or b.has_ended or b.damage for b in rollout.bindings.values())
 
@@ -213,13 +233,32 @@ def start_over(rollout: ServiceRollout, version: SecretVersion, reason: Reason, 
 
 
 def quarantine(
-    rollout: ServiceRollout, version: SecretVersion, by: By, why: str, *, everywhere: bool = False
+    rollout: ServiceRollout,
+    version: SecretVersion,
+    by: By,
+    why: str,
+    *,
+    everywhere: bool = False,
+    undecided: bool = False,
 ) -> None:
-    """Quarantine a version for the service, or with ``everywhere`` for all services."""
-    service, mark = rollout.service, Quarantine(by, timestamp(rollout.context.now), why)
+    """Quarantine a version for the service, or with ``everywhere`` for all services.
+
+    Args:
+        undecided: Whether it may be tried again. A failed generation gets a successor instead.
+    """
+    service, at = rollout.service, timestamp(rollout.context.now)
+    tries = version.tries_on(service.id)
+    if undecided and not version.leased:
+        tries = tries or Tries(frame=service.frame, at=at)
+    elif by != By.FAILURE:
+        tries = None  # a failure keeps them, since the former version may yet fail too
+    mark = Quarantine(by, at, why, tries=tries)
     put = {aside_label("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"
-    rollout.notes.append(Annotate.on(version, reason=REASONS[by], why=why, put=put))
+    drop: frozenset[str] = frozenset()
+    if mark.is_undecided and "" in version.failed_services:
+        drop = frozenset({aside_label()})  # `on_failure: all` applies to a verdict
+    rollout.notes.append(Annotate.on(version, reason=REASONS[by], why=why, put=put, drop=drop))
 
 
 def release(rollout: ServiceRollout, version: SecretVersion) -> None:
@@ -330,7 +369,7 @@ def records_over(
             continue
         for rollout in rollouts:
             binding = rollout.bindings[target.secret.name]
-            is_repair = binding.is_repair and binding.wanted == version
+            is_repair = (binding.is_repair or binding.ends_outage) and binding.wanted == version
             if is_repair or _needs_record(rollout.service, version, target):
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):

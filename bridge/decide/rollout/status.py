@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import chain
 
 from bridge.decide.context import Context
-from bridge.decide.rollout import conditions, placement, records, verdict
+from bridge.decide.rollout import conditions, placement, records, recovery, verdict
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import exited_regularly, is_excused, wake_of
@@ -127,6 +127,9 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     else:
         phase = _phase_without_rollout(rollout, deferred)
         status = replace(rollout.status, phase=phase, in_flight=_is_unrecorded_rollback(rollout))
+
+    verdict.review(rollout)
+    rollout.wake_updater = rollout.wake_updater or recovery.resume_paused_update(rollout)
 
     # Tasks that are only behind their spec, as found below, do not make a service unhealthy.
     unhealthy = _reports_any(rollout, Reason.SERVICE_UNHEALTHY)
@@ -372,7 +375,8 @@ def _may_lose_task(rollout: ServiceRollout, changes: _Changes) -> bool:
         # version a suspect, as on a new service: see ``first_tasks``.
         return True
     proven = all(change.version.is_proved_for(rollout.service.id) for change in changes)
-    return proven and rollout.baked  # it has recovered since
+    undecided = all(c.version.is_undecided_for(rollout.service.id) for c in changes)
+    return (proven or undecided) and rollout.baked  # it has recovered since
 
 
 def _record_blocked(

@@ -6,11 +6,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from bridge.decide.rollout import records
+from bridge.decide.rollout import records, recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import ended_with_its_node, run_has_ended
 from bridge.decide.services.observed import is_own
+from bridge.decide.services.outage import fails_without
 from bridge.decide.services.progress import last_error
 from bridge.decide.services.trials import (
     awaits_a_whole_run,
@@ -29,10 +30,10 @@ from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Task
+from bridge.model.swarm.service import LATELY, Task
 from bridge.model.swarm.task_history import CRASHES, RECOVERED
 from bridge.model.text.times import moment
 
@@ -147,6 +148,14 @@ def _crashed_before(failure: Failure) -> bool:
     return False
 
 
+def _fails_without_it(failure: Failure, version: SecretVersion) -> bool:
+    rollout = failure.rollout
+    sent_at = version.sent_at(rollout.service.id)
+    if version.leased or sent_at is None:
+        return False  # a failed generation gets a successor either way
+    return fails_without(version, rollout.service, sent_at, rollout.context)
+
+
 def _may_have_ended(binding: Binding) -> bool:
     return binding.has_ended or binding.may_be_lost
 
@@ -188,6 +197,7 @@ RULES: Sequence[tuple[Callable[[Failure, SecretVersion], bool], Blameless | By]]
     (_proven, Blameless.PROVEN),
     (_cure_may_be_waiting, By.SUSPECT),
     (_unhealthy_before, By.SERVICE),
+    (_fails_without_it, By.SERVICE),
     (_tried_alone, By.FAILURE),
     (_other_candidate, By.SUSPECT),
     (_doubtful_version_in_spec, By.SUSPECT),
@@ -269,7 +279,9 @@ def _quarantine(failure: Failure, version: SecretVersion, by: By) -> None:
     everywhere = rollout.context.rollout.all_go_back and by == By.FAILURE
     existing = version.asides.get("" if everywhere else rollout.service.id)
     if existing is None or existing.by != by:
-        records.quarantine(rollout, version, by, why, everywhere=everywhere)
+        records.quarantine(
+            rollout, version, by, why, everywhere=everywhere, undecided=by != By.FAILURE
+        )
 
 
 def _blame_service(failure: Failure, change: SecretChange) -> None:
@@ -277,7 +289,9 @@ def _blame_service(failure: Failure, change: SecretChange) -> None:
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
         # Without a mark the version would be rolled out again.
-        records.quarantine(rollout, version, By.SERVICE, failure.why)
+        is_newest = version in rollout.bindings[version.secret].target.mirrors[:1]
+        undecided = is_newest and _unhealthy_before(failure, version)
+        records.quarantine(rollout, version, By.SERVICE, failure.why, undecided=undecided)
         return
 
     message = failure.why
@@ -317,24 +331,65 @@ def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -
         mark = version.asides.get(rollout.service.id)
         if mark and (mark.by == By.FAILURE or mark.tried) and proven.order < version.order:
             why = f"{mark.why}; the service fails on {proven.docker_name} too: {failure}"
-            records.quarantine(rollout, version, By.SERVICE, why)
+            # An old verdict may be an earlier release's, and the former version has worked since.
+            age = rollout.context.now - moment(mark.at)
+            undecided = mark.is_undecided or age < rollout.context.rollout.timeout + LATELY
+            records.quarantine(rollout, version, By.SERVICE, why, undecided=undecided)
+
+
+def review(rollout: ServiceRollout) -> None:
+    """Withdraw a verdict if the former version fails too, and give up after the last try."""
+    service = rollout.service
+    for binding in rollout.bindings.values():
+        for version in binding.target.mirrors[:1]:
+            mark = version.aside_for(service.id)
+            if mark is None or version.leased or service.exits:
+                continue
+            if any(note.secret_id == version.id for note in rollout.notes):
+                continue  # this cycle has judged it already
+            if mark.is_undecided:
+                is_spent = binding.alone and recovery.has_spent_its_tries(version, rollout)
+                if is_spent and recovery.has_stayed_up(rollout):
+                    why = f"{mark.why}; no try has given a verdict, and only `retry` starts another"
+                    records.quarantine(rollout, version, By.SERVICE, why)
+            elif _is_refuted(mark, version, rollout):
+                why = f"{mark.why}; the service fails on its former value too"
+                records.quarantine(rollout, version, By.SERVICE, why, undecided=True)
+
+
+def _is_refuted(mark: Quarantine, version: SecretVersion, rollout: ServiceRollout) -> bool:
+    """Return whether a service has failed on its former value just after it left a version."""
+    was_reverted = mark.by == By.SERVICE and version.good
+    if not (mark.by == By.FAILURE or was_reverted):
+        return False
+    if version.withdrawn and not any(rollout.history.ended(CRASHES, having=[version.id])):
+        return False  # the verdict is another service's
+    return fails_without(version, rollout.service, moment(mark.at), rollout.context)
 
 
 def acquit_recovered(rollout: ServiceRollout) -> None:
-    """Call off the rollback from suspects that came without a rollout, and have now baked.
+    """Call off the rollback from versions without a verdict that have now baked.
 
     Swarm undoes a rollback to a revoked value, and each further one would stop healthy tasks.
     """
     service = rollout.service
     for version in rollout.versions:
-        if version.has_a_try_left(service.id) and version.came_without_rollout(service.id):
-            why = f"{service.name} has stayed up on it after all"
-            records.lift_quarantine(rollout, version, why)
-            rollout.reverted.add(version.secret)
+        is_new = version.has_a_try_left(service.id) and version.came_without_rollout(service.id)
+        if not (is_new or version.is_undecided_for(service.id)):
+            continue
+        if record := version.open_record(service.id):
+            records.close(rollout, SecretChange(version, record))
+        else:
+            records.lift_quarantine(
+                rollout, version, f"{service.name} has stayed up on it after all"
+            )
+        rollout.reverted.add(version.secret)
 
 
 def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:
     """Give one try to the versions that the service failed on while it lacked a working value.
+
+    This concerns only those that get no try otherwise, such as an earlier release has set aside.
 
     Args:
         change: A rollout that has just baked.
@@ -346,7 +401,7 @@ def retry_after_cure(rollout: ServiceRollout, change: SecretChange) -> None:
             continue  # a failed generation is followed by a new one instead
         newest = binding.target.mirrors[0]
         mark = newest.aside_for(rollout.service.id)
-        if mark and mark.by == By.SERVICE and newest != binding.current:
+        if mark and mark.by == By.SERVICE and not mark.is_undecided and newest != binding.current:
             why = f"{mark.why}; the service has recovered on {change.version.docker_name}"
             records.quarantine(rollout, newest, By.SUSPECT, why)
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Any
 
@@ -162,6 +162,33 @@ FAILURES = frozenset({By.FAILURE, By.SUSPECT, By.SERVICE})
 """The causes that result from a service failing on the version."""
 
 
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Tries:
+    """The tries of a version on a service while it had no verdict.
+
+    Attributes:
+        frame: The service's template hash at its failure. Another one ends the repair.
+        at: When the latest try began, or the version first failed; RFC 3339.
+        count: The number of tries so far, by which the pause grows.
+        on_healthy: The number of those that have stopped healthy tasks.
+    """
+
+    frame: str
+    at: str
+    count: int = 0
+    on_healthy: int = 0
+
+    @classmethod
+    def read(cls, raw: Mapping[str, Any]) -> Tries:
+        """Parse the field of a quarantine's label."""
+        return cls(
+            frame=str(raw["frame"]),
+            at=str(raw["at"]),
+            count=int(raw["count"]),
+            on_healthy=int(raw["on_healthy"]),
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class Quarantine:
     """A label that excludes a version from rollouts ("set aside"), for one service or for all.
@@ -170,16 +197,27 @@ class Quarantine:
         at: When the version was quarantined, RFC 3339.
         why: The explanation shown to users.
         tried: For a suspect: whether it was already tried alone.
+        tries: None if no repair may use the version, as in the labels of releases up to 0.5.0.
     """
 
     by: By
     at: str
     why: str
     tried: bool = False
+    tries: Tries | None = None
+
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the service has failed without the version too, so that it is tried again."""
+        if self.tries is None:
+            return False
+        return self.by == By.SERVICE or (self.by == By.SUSPECT and self.tries.count > 0)
 
     def write(self) -> str:
         """Return the label's value."""
-        raw = {"by": self.by, "at": self.at, "why": self.why}
+        raw: dict[str, object] = {"by": self.by, "at": self.at, "why": self.why}
+        if self.tries:
+            raw["tries"] = asdict(self.tries)
         return json.dumps({**raw, "tried": True} if self.tried else raw)
 
     @classmethod
@@ -190,7 +228,8 @@ class Quarantine:
             by, at, why = By(raw["by"]), str(raw["at"]), str(raw["why"])
             if by != By.OPERATOR:  # an operator's reason must stay equal to the request's
                 why = mask_engine_text(why)  # earlier releases stored task errors unmasked
-            return cls(by, at, why, bool(raw.get("tried")))
+            tries = Tries.read(raw["tries"]) if "tries" in raw else None
+            return cls(by, at, why, bool(raw.get("tried")), tries)
         except NOT_UNDERSTOOD:
             return cls(By.OPERATOR, "", "its label `aside` cannot be read")
 

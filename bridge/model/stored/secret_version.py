@@ -17,7 +17,7 @@ from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
 from bridge.model.stored.leased import Leased, lease_digest
-from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord
+from bridge.model.stored.marks import FAILURES, Blocked, By, Quarantine, RollRecord, Tries
 from bridge.model.stored.requests import OperatorRequest, Request
 from bridge.model.stored.since import Since
 from bridge.model.stored.stale_deploy import StaleDeploy
@@ -323,8 +323,20 @@ class SecretVersion:
         quarantine = self.aside_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
+    def is_undecided_for(self, service_id: str) -> bool:
+        """Return whether a service has failed both with the version and without it."""
+        quarantine = self.aside_for(service_id)
+        return quarantine is not None and quarantine.is_undecided
+
+    def tries_on(self, service_id: str) -> Tries | None:
+        """Return the tries that a service's quarantine records."""
+        quarantine = self.aside_for(service_id)
+        return quarantine.tries if quarantine else None
+
     def has_a_try_left(self, service_id: str) -> bool:
-        """Return whether this is a suspect whose solo retry on a service is pending or running."""
+        """Return whether a further try on a service is pending or running."""
+        if self.is_undecided_for(service_id):
+            return True
         quarantine = self.aside_for(service_id)
         if quarantine is None or quarantine.by != By.SUSPECT:
             return False

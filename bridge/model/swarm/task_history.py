@@ -23,6 +23,9 @@ RECOVERED = 60.0
 _CREATED_WITHIN = 5.0
 """Seconds after a change of a service within which the orchestrator creates its tasks."""
 
+_JUST_STARTED = 3.0
+"""Seconds of a start that may be lost, since a short restart delay leaves no other moment."""
+
 
 class TaskOutcome(StrEnum):
     """The way in which a task ended."""
@@ -322,6 +325,42 @@ class TaskHistory:
             if self.service.secret_ids <= latest.secret_ids and (latest.running or is_replaced):
                 up += 1
         return up >= self.service.desired_tasks
+
+    # --- does it recover by itself? --------------------------------------------------------------
+
+    @property
+    def steady_after(self) -> float:
+        """Seconds for which a task must run to count as staying up."""
+        return max(RECOVERED, min(self.service.unhealthy_after, LATELY))
+
+    def steady_tasks(self, now: float) -> list[Task]:
+        """Return the tasks that have stayed up, on whichever versions."""
+        since = now - self.steady_after
+        return [t for t in self.tasks if t.running and not t.lost and t.seen <= since]
+
+    def failing_slots(self) -> Iterator[Slot]:
+        """Yield the slots in which the latest attempt to end on the present spec has failed."""
+        service = self.service
+        for slot in self.slots:
+            exits = slot.ended(EXITS, after=service.update_started, having=service.secret_ids)
+            failures = slot.ended(FAILED_RUNS)
+            if exits:
+                has_failed = exits[-1] in failures
+            elif any(task.live for task in slot.tasks):
+                # A short task history has forgotten the failure.
+                has_failed = len(slot.tasks) == 1 and self._is_restart(slot.tasks[0])
+            else:
+                has_failed = bool(failures)  # Swarm has used up `max_attempts`
+            if has_failed:
+                yield slot
+
+    def is_between_attempts(self, now: float) -> bool:
+        """Return whether a task has failed, and an update would not cut its successor short."""
+        for slot in self.failing_slots():
+            started = (t for t in slot.tasks if t.live and not (t.unstarted or t.ending))
+            if all(not task.running and now - task.seen < _JUST_STARTED for task in started):
+                return True
+        return False
 
     # --- may success be reported? ----------------------------------------------------------------
 

@@ -1,0 +1,199 @@
+"""The further tries of a version that has no verdict, since the service fails without it too.
+
+The database may be away, and the former password may be revoked by the time it is back. So:
+
+- While no task stays up, the version is tried again after a pause that doubles. Each try that fails
+  is rolled back as usual, so the two versions take turns.
+- Once the service has stayed up on the former value, an ordinary try gives the verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bridge.decide.rollout.bindings import Binding
+from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.advice.step import Command, Step, Steps, Wait
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.backoff import backoff_delay
+from bridge.model.cycle.actions import WakeUpdater
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By, Tries
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import PAUSED
+from bridge.model.swarm.task_history import FAILED_RUNS
+from bridge.model.text.times import moment, timestamp
+
+FIRST_PAUSE, LONGEST_PAUSE = 30.0, 600.0
+"""Seconds from the start of one try to that of the next, while the service is down."""
+
+MOST_ON_HEALTHY = 3
+"""Tries of one version that may stop healthy tasks, besides its rollout."""
+
+WITHOUT_VERDICT: Steps = (
+    *USUAL_STEPS[Reason.SERVICE_UNHEALTHY][:2],
+    Step("wait for the next try", Wait(), then=True),
+    Step("start it now", Command("retry")),
+)
+
+
+def has_stayed_up(rollout: ServiceRollout) -> bool:
+    """Return whether a service has worked for so long that its next failure means something."""
+    history, now = rollout.history, rollout.context.now
+    if rollout.observed.refuted:
+        return False
+    if not rollout.observed.progress.runs.regular:
+        return len(history.steady_tasks(now)) >= rollout.service.desired_tasks
+    # No task of a worker gets old.
+    has_failed = any(history.ended(FAILED_RUNS, after=now - history.steady_after))
+    return not (has_failed or rollout.status.lacks_tasks)
+
+
+def awaits_recovery(binding: Binding) -> bool:
+    """Return whether a change is a try that this module times."""
+    if not (binding.alone and binding.wanted):
+        return False
+    return binding.ends_outage or binding.wanted.is_undecided_for(binding.service.id)
+
+
+def hold_tries(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold the tries whose time has not come."""
+    tries = [b for b in rollout.ready if awaits_recovery(b) and not passes(Gate.NEXT_TRY, b)]
+    if not tries:
+        return
+    repairs = _repairs_due(rollout, [binding for binding in tries if binding.ends_outage])
+    for binding in tries:
+        is_due = binding in repairs if binding.ends_outage else _may_stop_tasks(rollout, binding)
+        if not is_due:
+            until = _next_try_at(rollout, binding)
+            yield binding.held(
+                Reason.TRIED_ALONE, outlook(rollout, binding), until=until, steps=WITHOUT_VERDICT
+            )
+
+
+def _may_stop_tasks(rollout: ServiceRollout, binding: Binding) -> bool:
+    is_spent = binding.wanted is not None and has_spent_its_tries(binding.wanted, rollout)
+    if is_spent or not has_stayed_up(rollout):
+        return False
+    # With `start-first` the old tasks have stayed up all along, which shows nothing new.
+    return rollout.context.now >= _pause_ends_at(rollout, binding)
+
+
+def has_spent_its_tries(version: SecretVersion, rollout: ServiceRollout) -> bool:
+    """Return whether no further try of a version may stop a service's healthy tasks."""
+    tries = version.tries_on(rollout.service.id)
+    return tries is not None and tries.on_healthy >= MOST_ON_HEALTHY
+
+
+def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
+    """Return the versions that a service which is down gets now."""
+    now = rollout.context.now
+    if not repairs or now < _pause_ends_at(rollout, repairs[0]):
+        return ()
+    if any(not binding.alone for binding in rollout.ready):
+        return ()  # a rollback, or a value that it has not had yet, comes first
+    if rollout.moving and not all(change.record.back for change in rollout.status.changes):
+        return ()
+    if not rollout.history.is_between_attempts(now):
+        rollout.wake.append(int(now) + 1)  # no event announces the next failure
+        return ()
+    # Any of several may be bad, and any of their former values revoked: all, then each alone.
+    choices = [repairs, *([binding] for binding in repairs)]
+    return choices[count_of_tries(rollout) % len(choices)]
+
+
+def _open_tries(rollout: ServiceRollout) -> Iterator[Tries]:
+    for binding in rollout.bindings.values():
+        if (
+            binding.alone
+            and binding.wanted
+            and (tries := binding.wanted.tries_on(rollout.service.id))
+        ):
+            yield tries
+
+
+def count_of_tries(rollout: ServiceRollout) -> int:
+    """Return how often a service has tried any of its versions that have no verdict."""
+    return max((tries.count for tries in _open_tries(rollout)), default=0)
+
+
+def _pause_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
+    latest = max((moment(tries.at) for tries in _open_tries(rollout)), default=0.0)
+    if latest > rollout.context.now + LONGEST_PAUSE:
+        return 0.0  # a clock was set back
+    if not binding.ends_outage:
+        return latest + rollout.history.steady_after
+    return latest + backoff_delay(count_of_tries(rollout) + 1, FIRST_PAUSE, LONGEST_PAUSE)
+
+
+def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
+    """Return the time of the next try if the tasks stay as they are; None if it depends on them."""
+    at = _pause_ends_at(rollout, binding)
+    starts = [task.seen for task in rollout.observed.tasks if task.running]
+    if not binding.ends_outage:
+        if len(starts) < rollout.service.desired_tasks:
+            return None
+        at = max(at, max(starts, default=0.0) + rollout.history.steady_after)
+    return at if at > rollout.context.now else None
+
+
+def outlook(rollout: ServiceRollout, binding: Binding) -> str:
+    """Say that a version has no verdict, and when it is tried again."""
+    name = rollout.service.name
+    number = binding.wanted.identity.version if binding.wanted else None
+    at = _next_try_at(rollout, binding)
+    when = f"once all tasks have stayed up for {rollout.history.steady_after:g} s"
+    if binding.ends_outage and at:
+        when = f"at {timestamp(at)} if {name} is still down, or else {when}"
+    elif binding.ends_outage:
+        when = f"when the next task fails, or else {when}"
+    elif at:
+        when = f"at {timestamp(at)}"
+    return (
+        f"v{number} may be innocent, since {name} has failed without it too;"
+        f" it is tried again {when}"
+    )
+
+
+def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+    """Repeat a rollback that Swarm has undone only after a task has failed on the version."""
+    service, current, wanted = rollout.service, binding.current, binding.wanted
+    if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
+        return None
+    if not (
+        current.has_a_try_left(service.id) and wanted.is_quarantined_for(service.id, By.SERVICE)
+    ):
+        return None
+    now = rollout.context.now
+    if rollout.history.is_between_attempts(now) or rollout.observed.refuted:
+        return None
+    if rollout.status.lacks_tasks and now >= rollout.overdue_at:
+        return None
+    message = (
+        f"it has failed on {wanted.docker_name} too, and keeps {current.docker_name}"
+        " unless a task fails on that"
+    )
+    return binding.held(Reason.TRIED_ALONE, message, waits=True)
+
+
+def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
+    """Let a version without a verdict bake if all tasks are up on it despite Swarm's pause."""
+    service, progress = rollout.service, rollout.observed.progress
+    if service.update not in PAUSED or progress.lacks_tasks or progress.others:
+        return None
+    token = timestamp(service.update_started)
+    for version in rollout.versions:
+        tries = version.tries_on(service.id)
+        is_open = tries and tries.frame == service.frame and version.has_a_try_left(service.id)
+        if is_open and service.woken != token and has_stayed_up(rollout):
+            return WakeUpdater(
+                service_id=service.id,
+                service_name=service.name,
+                template=service.template,
+                token=token,
+                reason=Reason.ROLLING,
+                why=f"its update is paused, but all tasks stay up on {version.docker_name}",
+            )
+    return None
