@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import ast
+import re
+from pathlib import Path
 
+import bridge
 from tests.house.source import modules
 
 CORE = ("bridge/model/", "bridge/decide/")
@@ -33,3 +36,12 @@ def _name(function: ast.expr) -> str:
             return name
         case _:
             return ""
+
+
+def test_only_the_model_names_the_states_of_ended_tasks():
+    comparison = re.compile(
+        r'\.state (==|!=|in|not in) .*"(complete|failed|rejected|shutdown)"|task\.exit_code'
+    )
+    package = Path(bridge.__file__).parent
+    readers = {path.parent for path in package.rglob("*.py") if comparison.search(path.read_text())}
+    assert readers == {package / "model/swarm"}

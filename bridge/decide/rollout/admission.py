@@ -32,6 +32,7 @@ from bridge.model.stored.marks import FAILURES, Blocked, By
 from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import MOVING, UpdateState
+from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment, timestamp
 
@@ -492,6 +493,8 @@ def _urgent_suspects_first(case: _Case) -> Iterator[Hold]:
 
 def _has_recovered(rollout: ServiceRollout) -> bool:
     """Return whether a service stays up after its rollback, although Swarm has paused that."""
+    if rollout.service.update_started > rollout.context.now - RECOVERED:
+        return False  # Swarm may have forgotten the crash for which it has just paused
     is_back = all(change.record.back for change in rollout.status.changes)
     return is_back and recovery.has_stayed_up(rollout)
 

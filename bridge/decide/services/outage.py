@@ -17,7 +17,9 @@ def fails_without(
     history = context.swarm.history_of(service)
     since = max(failed_at - RECOVERED, context.now - LATELY)
     for task in history.ended(FAILED_RUNS, after=since):
-        if version.id in task.secret_ids or task.seen > failed_at + history.steady_after:
+        # A task from before the rollout may live on its open connections for a while.
+        within = LATELY if task.created < failed_at - RECOVERED else history.steady_after
+        if version.id in task.secret_ids or task.seen > failed_at + within:
             continue
         if all(_is_proven(each, service, context.swarm) for each in task.secret_ids):
             return True

@@ -355,12 +355,18 @@ class TaskHistory:
                 yield slot
 
     def is_between_attempts(self, now: float) -> bool:
-        """Return whether a task has failed, and an update would not cut its successor short."""
-        for slot in self.failing_slots():
-            started = (t for t in slot.tasks if t.live and not (t.unstarted or t.ending))
-            if all(not task.running and now - task.seen < _JUST_STARTED for task in started):
-                return True
-        return False
+        """Return whether a task has just failed, and an update would cut no first start short."""
+        failing = list(self.failing_slots())
+        secret_ids = self.service.secret_ids
+        has_just_failed = False
+        for slot in self.slots:
+            on_spec = (t for t in slot.tasks if secret_ids <= t.secret_ids and not t.lost)
+            is_trying = any(_is_under_way(task, now) for task in on_spec)
+            if slot in failing:
+                has_just_failed |= not is_trying
+            elif is_trying:
+                return False
+        return has_just_failed
 
     # --- may success be reported? ----------------------------------------------------------------
 
@@ -481,3 +487,8 @@ class TaskHistory:
 def _reported_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
     """Yield the tasks with a version, apart from those whose node is down."""
     return (task for task in tasks if version_id in task.secret_ids and not task.lost)
+
+
+def _is_under_way(task: Task, now: float) -> bool:
+    is_starting = task.state == "starting" and not task.ending
+    return task.running or (is_starting and now - task.seen >= _JUST_STARTED)
