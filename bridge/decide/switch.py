@@ -198,6 +198,8 @@ class _Switch:
             return None
         if passes_windows(self._version, self._swarm):
             return None
+        if self._version.good and self._version.former_aliases:
+            return None  # it only undoes a rollback, whose target may be revoked
         message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
 

@@ -999,3 +999,16 @@ def test_a_rollback_to_a_failed_version_counts_towards_max_in_flight():
     model.ill_during_a_rotation("a", seconds=90)
     model.ill_during_a_rotation("b", seconds=25)
     model.ill_during_a_rotation("b", seconds=10)
+
+
+def test_a_bake_that_outlasts_the_lease_lets_no_credential_expire_in_use():
+    model = LeasedModel()
+    model.begin(
+        ["pause"] * 2, [1, 1], 1, False, False, 60.0, 120.0, None, False, failing="health stop"
+    )
+    model.seconds_pass(20)
+    model.configure_rollout(bake=30.0, timeout=300.0)
+    for _ in range(60):
+        model.seconds_pass(5)
+        assert not any(condition.lost for condition in model.plan.conditions)
+    assert max(v.identity.version for v in model.look().mirrors_of("default", "db")) > 3

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from bridge.report.vault_status.verdict import Result
 from tests.model.machine import NAMES
 from tests.model.promises import held_by
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
@@ -94,3 +95,24 @@ def test_a_few_random_examples(seed):
 @in_batches
 def test_many_random_examples(batch):
     run_batch(Outages, batch, examples=200, steps=20)
+
+
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+@pytest.mark.parametrize("everybody", [False, True])
+@pytest.mark.parametrize("is_bad", [False, True])
+def test_wait_calls_a_version_failed_only_once_the_former_one_works(action, everybody, is_bad):
+    model = Model()
+    model.begin((action,) * 3, (1, 0, 0), 1, everybody=everybody, lags=False, keep=2)
+    model.edit_service(model.ids["a"], lambda spec: spec["UpdateConfig"].update(Order="stop-first"))
+    model.cycles_come_to_rest()
+    if not is_bad:
+        model.falls_ill("a")
+    model.rotate("db", POISON if is_bad else "good")
+    goal = model.goal(model.ledger.writes_to("db")[-1], until_unused=False)
+    for _ in range(20):
+        model.time_passes(1)
+        (verdict,) = model.status().verdicts(goal).values()
+        if verdict.result in (Result.FAILED, Result.HELD):
+            break
+    assert verdict.result == (Result.FAILED if is_bad else Result.HELD), verdict
+    assert ("may be innocent" in str(verdict)) != is_bad, verdict

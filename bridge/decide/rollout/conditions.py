@@ -269,13 +269,13 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     has_recovered = has_failed_here and _is_back(rollout, binding, newest)
     is_undecided = recovery.awaits_recovery(binding)
     if is_undecided:
-        message += f" {recovery.outlook(rollout, binding)}."
+        message = f"{recovery.outlook(rollout, binding)}. {message}"
     finding = StatusFinding(
         rank=Rank.VERSION_FAILED,
         secret=binding.name,
         service=service.name,
         state=State.DEGRADED,
-        reason=REASONS[mark.by],
+        reason=Reason.SERVICE_UNHEALTHY if is_undecided else REASONS[mark.by],
         message=message,
         is_named=has_failed_here,
         error=cause_of_failure(mark.why) if has_recovered and not is_undecided else "",

@@ -68,9 +68,8 @@ def hold_tries(rollout: ServiceRollout) -> Iterator[Hold]:
         is_due = binding in repairs if binding.ends_outage else _may_stop_tasks(rollout, binding)
         if not is_due:
             until = _next_try_at(rollout, binding)
-            yield binding.held(
-                Reason.TRIED_ALONE, outlook(rollout, binding), until=until, steps=WITHOUT_VERDICT
-            )
+            message = f"it has failed on both versions, so {outlook(rollout, binding)}"
+            yield binding.held(Reason.TRIED_ALONE, message, until=until, steps=WITHOUT_VERDICT)
 
 
 def _may_stop_tasks(rollout: ServiceRollout, binding: Binding) -> bool:
@@ -151,10 +150,7 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
         when = f"when the next task fails, or else {when}"
     elif at:
         when = f"at {timestamp(at)}"
-    return (
-        f"v{number} may be innocent, since {name} has failed without it too;"
-        f" it is tried again {when}"
-    )
+    return f"v{number} may be innocent, and is tried again {when}"
 
 
 def hold_rollback(rollout: ServiceRollout, binding: Binding) -> Hold | None:

@@ -79,12 +79,15 @@ class Expected(Enum):
             return cls.SERVER_BY_SPEC
         return cls.SERVER_BY_GUESS if record else cls.EXITS
 
-    def forbids_exit_of(self, task: Task) -> bool:
-        """Return whether a task's exit with 0 is a crash."""
-        if self == Expected.SERVER_BY_SPEC:
+    def outcome_of_exit(self, task: Task) -> TaskOutcome:
+        """Return the outcome of a task that exited with 0."""
+        if self in (Expected.EXITS, Expected.SERVER_BY_GUESS):
+            return TaskOutcome.COMPLETED
+        ran_for_long = task.created and task.seen - task.created >= LATELY
+        if self == Expected.SERVER_BY_SPEC and ran_for_long:
             # A worker with a health check may exit too rarely for any rollout to have seen it.
-            return not task.created or task.seen - task.created < LATELY
-        return self == Expected.SERVER_BY_KIND
+            return TaskOutcome.COMPLETED
+        return TaskOutcome.UNKNOWN if task.lost else TaskOutcome.CRASHED
 
 
 def outcome_of(task: Task, expected: Expected = Expected.EXITS) -> TaskOutcome | None:
@@ -92,8 +95,7 @@ def outcome_of(task: Task, expected: Expected = Expected.EXITS) -> TaskOutcome |
     if task.live:
         return TaskOutcome.LOST if task.ghost else None
     if task.exited_with_0:
-        has_crashed = expected.forbids_exit_of(task) and not task.lost
-        return TaskOutcome.CRASHED if has_crashed else TaskOutcome.COMPLETED
+        return expected.outcome_of_exit(task)
     if task.state in {"shutdown", "remove"}:
         return TaskOutcome.REPLACED
     if task.taken_away:
@@ -136,7 +138,7 @@ class Slot:
         ordered = tuple(sorted(tasks, key=attrgetter("created")))
         outcomes = [outcome_of(task, expected) for task in ordered]
         if expected == Expected.SERVER_BY_GUESS:
-            exits = [i for i, task in enumerate(ordered) if task.exited_with_0 and not task.lost]
+            exits = [i for i, task in enumerate(ordered) if task.exited_with_0]
             for first, second in pairwise(exits):
                 if ordered[second].seen - ordered[first].seen < LATELY:
                     outcomes[first] = outcomes[second] = TaskOutcome.KEEPS_EXITING

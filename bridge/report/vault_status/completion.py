@@ -9,7 +9,9 @@ from collections.abc import Collection, Mapping, Sequence
 
 from bridge.decide.versions.aliases import adopted_value_runs
 from bridge.decide.versions.use import has_run_on, may_crash_on, needed_values, same_content
+from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import Do
@@ -176,3 +178,29 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
         return False
     never_marked = version.outlived or version.identity.source != complete.identity.source
     return bool(version.unused) or never_marked
+
+
+def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
+    """Return whether no service has shown yet that it works without a failed KV version.
+
+    Until then, `wait` must not advise a return to the former value, which may be revoked.
+    """
+    if failed.leased:
+        return False
+    notes = (action for chain in plan.chains for action in chain if isinstance(action, Annotate))
+    if any(n.secret_id == failed.id and n.reason == Reason.SERVICE_UNHEALTHY for n in notes):
+        return True  # this cycle withdraws the verdict
+    if failed.withdrawn:  # the verdict names no service
+        versions = swarm.mirrors_of(failed.instance, failed.secret)
+        users = (user for v in versions for user in swarm.services_by_secret.get(v.id, ()))
+        return any(_is_rolling_back(plan.rollouts.get(user.name)) for user in users)
+    services = map(swarm.service_by_id.get, failed.failed_services)
+    return all(each and _is_rolling_back(plan.rollouts.get(each.name)) for each in services)
+
+
+def _is_rolling_back(status: RolloutStatus | None) -> bool:
+    if status is None:
+        return False
+    if status.phase == Phase.BAKING:
+        return any(change.record.back for change in status.changes)
+    return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)

@@ -30,6 +30,7 @@ from bridge.report.instance_holds import unshown_instance_holds
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import Changes
 from bridge.report.vault_status.completion import (
+    awaits_rollback,
     complete_version,
     former_value,
     replaced_number,
@@ -408,6 +409,11 @@ class _Secret:
         current = self._current_version(kv_version)
         reached = complete if complete and self._is_current(complete, kv_version) else None
         waits_for = self._obstacles(current, reached)
+        failed = [version for version in self.versions if version.failed_services]
+        rollout = self._rollout(waits_for)
+        if current and current in failed and awaits_rollback(current, swarm, plan):
+            failed.remove(current)
+            rollout = "in progress"
         status = SecretStatus(
             source=_path(self.source),
             rotate_on=_path(self.rotate_on) if self.rotate_on else None,
@@ -420,10 +426,10 @@ class _Secret:
             services=tuple(
                 ServiceStatus(s.name, s.version, s.state, s.reason) for s in condition.services
             ),
-            rollout=self._rollout(waits_for),
+            rollout=rollout,
             seen=kv_version,
             complete=_version(complete) if complete else None,
-            failed=tuple(_version(version) for version in self.versions if version.failed_services),
+            failed=tuple(map(_version, failed)),
             former=former_value(reached, self.versions, swarm),
             kind=condition.kind,
             since=_since(current),

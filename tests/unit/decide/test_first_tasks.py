@@ -163,6 +163,16 @@ def test_a_revoked_former_value_does_not_acquit_a_bad_one(name, action, value, r
         assert stack.version("db_v2").quarantined or not replicas
 
 
+def test_the_alias_follows_a_recovered_service_outside_a_window():
+    stack = deployed_while_down("p2", "pause", "db")
+    stack.close_window(7200)
+    stack.seconds_pass(20)
+    assert stack.alias == "p1"
+    stack.swarm.sick.clear()
+    stack.seconds_pass(60)
+    assert (stack.alias, stack.running()) == ("p2", ["p2"] * 2)
+
+
 @pytest.fixture
 def only_the_first_replica_is_early(monkeypatch):
     fails = Cluster._fails  # noqa: SLF001

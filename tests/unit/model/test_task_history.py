@@ -84,6 +84,13 @@ HISTORIES = {
     "stops of a server": ("server", STOPS, True, True, True),
     "stops with a check": ("checked", STOPS, True, True, True),
     "stops that are new": ("guessed", STOPS, True, True, False),
+    "stops, node down since": (
+        "checked",
+        [replace(t, lost=True) for t in STOPS],
+        True,
+        True,
+        False,
+    ),
     "rare exits": ("guessed", [ended(900, state="complete"), STOPS[1]], False, False, False),
     "a server's long run": ("server", AFTER_AN_HOUR, True, True, True),
     "a long run with a check": ("checked", AFTER_AN_HOUR, False, False, False),

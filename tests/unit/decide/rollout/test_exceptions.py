@@ -11,13 +11,24 @@ from bridge.decide.rollout.exceptions import Gate, Need, passes
 from tests.house.prose import ROOT
 
 ORDINARY = dict.fromkeys(
-    ("is_rollback", "is_expiring", "has_ended", "leaked", "damage", "lost", "is_repair", "repair")
+    (
+        "is_rollback",
+        "is_expiring",
+        "has_ended",
+        "leaked",
+        "damage",
+        "lost",
+        "is_repair",
+        "repair",
+        "ends_outage",
+    )
 )
 COLUMNS = {
     Need.ROLLBACK: {"is_rollback": True},
     Need.EXPIRING: {"is_expiring": True},
     Need.ENDED: {"has_ended": True},
     Need.LEAKED: {"leaked": True},
+    Need.OUTAGE: {"ends_outage": True},
     Damage.MISSING_FILE: {"damage": Damage.MISSING_FILE, "lost": True},
     Damage.RETIRED_VERSION: {"damage": Damage.RETIRED_VERSION},
     Damage.REMOVED_SECRET: {"damage": Damage.REMOVED_SECRET, "lost": True},
