@@ -267,7 +267,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         message = _failure_message(rollout, binding, newest, mark.why)
     has_failed_here = mark.by in FAILURES and service.id in newest.asides
     has_recovered = has_failed_here and _is_back(rollout, binding, newest)
-    is_undecided = recovery.awaits_recovery(binding)
+    is_undecided = recovery.awaits_recovery(binding) and not newest.failed_services
     if is_undecided:
         message = f"{recovery.outlook(rollout, binding)}. {message}"
     finding = StatusFinding(
