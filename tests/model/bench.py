@@ -182,7 +182,7 @@ class Bench:
         writes = len(self.swarm.writes)
         plan = self._run(self.process().step)
         if not (self.alone or self.has_trouble) and len(self.swarm.writes) == writes:
-            self.alone = not any(map(_is_being_updated, self.swarm.services()))
+            self.alone = not any(map(is_being_updated, self.swarm.services()))
         return plan
 
     def cycle_of_another_bridge(self) -> None:
@@ -441,5 +441,5 @@ class Bench:
         self.swarm.trouble = lambda _what, _done: None
 
 
-def _is_being_updated(raw: Json) -> bool:
+def is_being_updated(raw: Json) -> bool:
     return (raw.get("UpdateStatus") or {}).get("State") in ("updating", "rollback_started")

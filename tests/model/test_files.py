@@ -37,6 +37,7 @@ class Files(Claims, Withdrawals):
     """``db`` has two files, and ``key`` one; a new version may change any of their fields."""
 
     trouble_ends, services_recover = Model.trouble_ends, Model.services_recover
+    is_updated_for_another_secret = Model.is_updated_for_another_secret
     crashes, current_value = Model.crashes, Model.current_value
 
     def __init__(self):

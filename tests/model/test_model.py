@@ -17,10 +17,10 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import state_config_name
 from bridge.sources.kv.source import KvPath
-from tests.model.bench import LONGEST_WORK
+from tests.model.bench import LONGEST_WORK, is_being_updated
 from tests.model.claims import Claims
 from tests.model.machine import BAD, CANARY, NAMES, TIMEOUT
-from tests.model.promises import ids
+from tests.model.promises import held_by, ids
 from tests.model.runs import in_batches, run, run_batch
 from tests.model.withdrawals import Withdrawals
 from tests.support.fakes import FIRST, LATE, POISON
@@ -256,8 +256,15 @@ class Model(Claims, Withdrawals):
                 self.seconds_pass(20)
         assert not self.left_without_cause(), (self.left_without_cause(), self.plan)
         for service, name in self.left_behind():
-            if not self.crashes(service):
+            if not (self.crashes(service) or self.is_updated_for_another_secret(service, name)):
                 assert not self.is_reported_synced(name), (service, self.plan)
+
+    def is_updated_for_another_secret(self, service: str, name: str) -> bool:
+        """Return whether an update is running, and the spec and all tasks have a current value."""
+        raw, value = self.swarm.service(self.ids[service]), self.current_value(name)
+        holders = (ids(raw["Spec"]), *map(held_by, self.running(raw["ID"])))
+        all_have_it = all(any(value in self.swarm.value(i) for i in held) for held in holders)
+        return all_have_it and is_being_updated(raw)
 
     def left_behind(self) -> list[tuple[str, str]]:
         """I12: return each service and secret whose tasks do not all have Vault's current value."""
