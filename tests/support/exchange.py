@@ -1,4 +1,4 @@
-"""A private swarm whose engine can be exchanged for another one, on the same data."""
+"""A private swarm whose engine can be restarted, or exchanged for another one, on the same data."""
 
 from __future__ import annotations
 
@@ -31,14 +31,19 @@ class ExchangeableSwarm(PrivateSwarm):
         self._write(
             str(engine / "usr/sbin/dockerd"), f"{engine}/usr/sbin:{engine}/usr/bin:", environ
         )
-        (init,) = _children(self._server.process.pid)
-        for child in _children(init):
-            if _program(child) == "dockerd":  # nothing would start containerd again
-                os.kill(child, signal.SIGTERM)
-        eventually(lambda: self._manages(before))
+        self.restart()
+        assert self.call("GET", "/version")["Version"] != before
 
-    def _manages(self, version: str) -> bool:
-        """Return whether an engine other than ``version`` manages the swarm."""
+    def restart(self) -> None:
+        """Do as ``systemctl restart docker``, and wait until the engine manages the swarm again."""
+        (init,) = _children(self._server.process.pid)
+        # Only the engine: nothing would start containerd again.
+        (dockerd,) = (child for child in _children(init) if _program(child) == "dockerd")
+        os.kill(dockerd, signal.SIGTERM)
+        eventually(lambda: dockerd not in _children(init))
+        eventually(self._manages)
+
+    def _manages(self) -> bool:
         self.api.close()
         try:
             self.connect()
@@ -46,7 +51,7 @@ class ExchangeableSwarm(PrivateSwarm):
             self.call("GET", "/services")
         except (docker.errors.DockerException, requests.exceptions.RequestException):
             return False
-        return bool(info["ServerVersion"] != version and info["Swarm"]["ControlAvailable"])
+        return bool(info["Swarm"]["ControlAvailable"])
 
     def _command(self, dockerd: str) -> list[str]:
         self._write(dockerd, "", {})
