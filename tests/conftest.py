@@ -16,6 +16,7 @@ from hypothesis import settings
 from bridge.model.swarm.engine_rights import RIGHTS
 from tests.selections import marks_of
 from tests.support.database import Database
+from tests.support.exchange import ExchangeableSwarm
 from tests.support.haproxy import FilteringProxy
 from tests.support.isolation import forget_host_settings
 from tests.support.lab import Lab
@@ -156,6 +157,15 @@ def running_swarm(request: pytest.FixtureRequest, swarm: Engine) -> Engine:
         request.node.user_properties.append((_ENGINE_CRASH, crash))
         swarm.start_anew()
     return swarm
+
+
+@pytest.fixture
+def own_swarm(run_directory: Path) -> Iterator[ExchangeableSwarm]:
+    """A private engine for one test, which may restart it."""
+    _require(engine=True)
+    engine = ExchangeableSwarm(Path(tempfile.mkdtemp(dir=run_directory)) / "swarm")
+    yield engine
+    engine.close()
 
 
 @pytest.fixture

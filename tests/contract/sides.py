@@ -24,7 +24,8 @@ from bridge.model.content.payload import Concealed
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from tests.support.fakes import Clock, FakeSwarm, FakeVault, Json
+from tests.support.exchange import ExchangeableSwarm
+from tests.support.fakes import Clock, Failing, FakeSwarm, FakeVault, Json
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE, Engine
 from tests.support.vault import VaultServer
@@ -45,6 +46,13 @@ grep -q hasty /run/secrets/pw && { sleep 2 & wait; exit 0; }
 sleep 9999 & wait
 """
 """Exits as the tasks of the fake do: on the contents POISON, FATAL, FIRST, LATE and HASTY."""
+
+_PROBE = """\
+grep -q poison /run/secrets/pw && exit 1
+grep -q late /run/secrets/pw && [ -e /tmp/probed ] && exit 1
+: >/tmp/probed
+"""
+"""A health check that never passes on POISON, and only once on LATE."""
 
 
 class SwarmSide(ABC):
@@ -85,6 +93,14 @@ class SwarmSide(ABC):
     @abstractmethod
     def deploy_exiting(self, name: str, secret: str, restart: Json, *, job: bool = False) -> str:
         """Deploy one task with a restart policy, as a replicated job or service; return the id."""
+
+    @abstractmethod
+    def deploy_checked(self, name: str, secret: str, failing: Failing) -> str:
+        """Deploy a server that has a health check and handles SIGTERM; return its id."""
+
+    @abstractmethod
+    def restart_engine(self) -> None:
+        """Act like ``systemctl restart docker``, at least on the tasks that have ended."""
 
     def edit(self, service: str, change: Callable[[Json], None]) -> None:
         """Write a service's spec, retrying after a concurrent write."""
@@ -320,6 +336,14 @@ class InMemory(SwarmSide):
             Order="stop-first",
         )
 
+    def deploy_checked(self, name: str, secret: str, failing: Failing) -> str:
+        self.fake.fail_by(failing)
+        return self._deploy(name, secret, 1, "continue", {"Order": "stop-first"})
+
+    def restart_engine(self) -> None:
+        self.fake.tick()
+        self.fake.report_ended_tasks_again()
+
     def close(self) -> None:
         """Do nothing: the fake holds no resources."""
 
@@ -398,6 +422,21 @@ class RealSwarm(SwarmSide):
             "EndpointSpec": {"Mode": "dnsrr"},
         }
         return str(self._engine.call("POST", "/services/create", spec)["ID"])
+
+    def deploy_checked(self, name: str, secret: str, failing: Failing) -> str:
+        """Here the secret's content alone decides how it fails."""
+        return self._engine.create_service(
+            self.name(name),
+            replicas=1,
+            secrets=[(self.name(secret), "pw")],
+            update={"FailureAction": "continue", "Order": "stop-first"},
+            Healthcheck={"Test": ["CMD-SHELL", _PROBE], "Interval": 10**9, "Retries": 3},
+            StopGracePeriod=10 * 10**9,
+        )
+
+    def restart_engine(self) -> None:
+        assert isinstance(self._engine, ExchangeableSwarm), "other tests share this engine"
+        self._engine.restart()
 
     def _set_availability(self, availability: str) -> None:
         (node,) = self.client.nodes()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.text.times import instant
-from tests.support.fakes import HASTY, LATE
+from tests.support.fakes import HASTY, LATE, POISON, Failing
 
 pytestmark = pytest.mark.delivery
 
@@ -30,6 +30,30 @@ def test_swarm_pauses_for_an_exit_with_0_within_monitor_and_names_the_task(side)
     blamed = side.client.service(service)["UpdateStatus"]["Message"].split()[-1]
     (task,) = (task for task in side.tasks(service) if task["ID"] == blamed)
     assert task["Status"]["State"] == "complete"
+
+
+@pytest.mark.parametrize(
+    ("failing", "content", "was_healthy"),
+    [(Failing.HEALTH_STOP, LATE, True), (Failing.NEVER_HEALTHY, POISON, False)],
+)
+def test_a_server_that_is_stopped_as_unhealthy_is_complete(side, failing, content, was_healthy):
+    side.secret("one")
+    side.secret("two", content)
+    service = side.deploy_checked("api", "one", failing)
+    side.until_running(service, "one")
+    side.roll(service, "two")
+    states = set()
+
+    def is_replaced():
+        tasks = side.holders(service, "two")
+        states.update(task["Status"]["State"] for task in tasks)
+        return len(tasks) > 1
+
+    side.until(is_replaced)
+    first = min(side.holders(service, "two"), key=lambda task: instant(task["CreatedAt"]))
+    assert (first["Status"]["State"], first["DesiredState"]) == ("complete", "shutdown")
+    assert not first["Status"].get("Err")
+    assert ("running" in states) == was_healthy
 
 
 def test_without_history_a_failed_task_vanishes_and_its_slot_has_a_successor(side):
