@@ -85,6 +85,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "Do so, and wait for the result for five minutes": (
             "vault-bridge retry db_password --wait --timeout 5m"
         ),
+        "Retry a certificate together with its key": "vault-bridge retry tls_cert tls_key",
     },
     "rotate": {
         "Issue a new credential, and wait until the former one has expired": (
@@ -127,9 +128,9 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
             "vault-bridge database setup --kind postgresql --database shop --user app"
             " --address db.example.net > setup.sh"
         ),
-        "Use the client in the database's container": (
+        "Use a client with its own login file": (
             "vault-bridge database setup --kind mariadb --database shop --user app --address db"
-            " --tls disable --client 'docker exec -i db mariadb' > setup.sh"
+            " --tls disable --client 'mariadb --defaults-file=admin.cnf' > setup.sh"
         ),
     },
     "database leave": {

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from functools import partial, update_wrapper
 from typing import TYPE_CHECKING, Any
@@ -107,21 +108,11 @@ def _command_callback(
                     code = Exit.USAGE
                 elif wait and configuration:
                     until = Until(wait) if isinstance(wait, str) else Until.ROLLED
-                    name = arguments["name"]
-                    for warning in operator.expect_latest_writes(name):
-                        say(warning, err=True)
-                    expected = operator.expected
-                    plan = _follow(
-                        options,
-                        configuration,
-                        swarm,
-                        name,
-                        timeout,
-                        until,
-                        afresh=afresh,
-                        expected=expected,
+                    names = dict.fromkeys((arguments["name"], *arguments.get("more", ())))
+                    follow = partial(
+                        _follow, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    code = _report_outcome(options, plan, name, expected, back=back)
+                    code = _await_all(options, operator, names, follow, timeout, back=back)
             finally:
                 done = code == Exit.DONE
                 if options.as_json:
@@ -131,6 +122,28 @@ def _command_callback(
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(run), make_request)
+
+
+def _await_all(
+    options: Options,
+    operator: Operator,
+    names: Iterable[str],
+    follow: Callable[..., Plan],
+    timeout: float,
+    *,
+    back: bool,
+) -> Exit:
+    """Follow each secret's request within one timeout, and return the worst exit code."""
+    began = time.monotonic()
+    codes = []
+    for name in names:
+        remaining = max(timeout - int(time.monotonic() - began), 0)
+        for warning in operator.expect_latest_writes(name):
+            say(warning, err=True)
+        expected = [each for each in operator.expected if name in ("", each.secret)]
+        plan = follow(name, remaining, expected=expected)
+        codes.append(_report_outcome(options, plan, name, expected, back=back))
+    return max(codes)
 
 
 def _only_recorded(*, name: str, now: bool = False, revoke_first: bool = False, **_: object) -> str:
@@ -271,9 +284,13 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
 
 @_request_command(afresh=True, urgent=True)
 @click.argument("name", shell_complete=configured)
-def retry(operator: Operator, *, name: str, reason: str) -> str:
-    """Retry a failed or blocked rollout now."""
-    return operator.retry(name, reason)
+@click.argument("more", nargs=-1, metavar="[NAME]...", shell_complete=configured)
+def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] = ()) -> str:
+    """Retry a failed or blocked rollout now.
+
+    With several names, a service gets their versions in one update.
+    """
+    return operator.retry(name, reason, more=more)
 
 
 @_request_command(wait=_WAIT_UNTIL)

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.unchanged import has_proven_bytes
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import keeps_failing
 from bridge.decide.versions.target import Target
@@ -71,6 +72,8 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if version.good or version.is_quarantined_for(service.id) or service.torn:
+        return False
+    if has_proven_bytes(rollout, version):
         return False
     changes = rollout.status.changes
     if not all(change.was_deferred for change in changes):

@@ -6,6 +6,7 @@ message quotes what was written; it names only commands, fields and secrets that
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -45,6 +46,7 @@ class VaultRequest:
 
     Attributes:
         secret: Empty for all secrets.
+        more: For ``retry``: further secrets, which share its update.
         version: For ``approve``: the only version that it may reach.
     """
 
@@ -54,11 +56,12 @@ class VaultRequest:
     version: int | None = None
     all_waves: bool = False
     outside_windows: bool = False
+    more: tuple[str, ...] = ()
 
     @property
     def text(self) -> str:
-        """The command and its secret."""
-        return f"{self.command} {self.secret}".rstrip()
+        """The command and its secrets."""
+        return f"{self.command} {','.join((self.secret, *self.more))}".rstrip()
 
 
 def unanswered(log: RequestLog, document: KvDocument) -> list[int]:
@@ -99,9 +102,11 @@ def understand(fields: Mapping[str, object], secrets: Collection[str]) -> VaultR
     reason = fields.get("reason", "")
     if not isinstance(reason, str):
         raise BadRequest("`reason` must be text")
+    first, *more = _secrets(fields, secrets)
     request = VaultRequest(
         command=command,
-        secret=_secret(fields, secrets),
+        secret=first,
+        more=tuple(more),
         reason=reason,
         version=_version(fields),
         all_waves=_flag(fields, "all_waves"),
@@ -112,10 +117,17 @@ def understand(fields: Mapping[str, object], secrets: Collection[str]) -> VaultR
     return request
 
 
-def _secret(fields: Mapping[str, object], secrets: Collection[str]) -> str:
+def _secrets(fields: Mapping[str, object], secrets: Collection[str]) -> list[str]:
     if "secret" not in fields:
-        return ""
-    name = fields["secret"]
+        return [""]
+    written = fields["secret"]
+    if fields["command"] != "retry" or not isinstance(written, str):
+        return [_secret(written, secrets)]
+    names = dict.fromkeys(re.split(r" *, *| +", written))
+    return [_secret(name, secrets) for name in names]
+
+
+def _secret(name: object, secrets: Collection[str]) -> str:
     if name == "":  # an unset shell variable must not widen a request to all secrets
         raise BadRequest("`secret` is empty", hint="name one, or leave the field out for all")
     if not isinstance(name, str) or name not in secrets:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bridge.decide.inferred import without_vault
 from bridge.decide.requested import ApprovalRequest
@@ -83,7 +83,9 @@ class VaultOperator(Operator):
     def carry_out(self, request: VaultRequest) -> str:
         """Return the command's reply. Raises ``BadRequest``, and as the command does."""
         name, why = request.secret, request.reason
-        require_not_overtaken(request, self._origin.written, self._own_versions(name), self._view)
+        for each in (name, *request.more):
+            part = replace(request, secret=each)
+            require_not_overtaken(part, self._origin.written, self._own_versions(each), self._view)
         if request.command == "pause":
             # Without a reason, the later pause stays as it is, so no waiting `resume` can lift it.
             is_overtaken = is_paused_since(name, self._origin.written, self._view)
@@ -91,7 +93,7 @@ class VaultOperator(Operator):
         if request.command == "resume":
             return self.resume(name, why)
         if request.command == "retry":
-            return self.retry(name, why)
+            return self.retry(name, why, more=request.more)
         self._only_version = request.version
         return self.approve(
             name, why, all_waves=request.all_waves, outside_windows=request.outside_windows

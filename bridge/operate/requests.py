@@ -240,16 +240,33 @@ class Operator:
         self.expected = [Expected(secret=name, version=identity.version, created=identity.created)]
         return self._submit(name, request, versions, view, "\n".join(lines))
 
-    def retry(self, name: str, why: str) -> str:
+    def retry(self, name: str, why: str, *, more: Sequence[str] = ()) -> str:
         """Retry versions that were set aside after a failure, and blocked rollouts, at once.
 
         Services that somebody moved away from their version are moved back.
+
+        Args:
+            more: Further secrets. A service gets the versions of all in one update.
 
         Raises:
             WishRefused: No version is set aside, no roll is blocked, and no service was moved away.
         """
         view = self._read_swarm()
-        versions = self._versions(view, name)
+        by_secret = {each: self._versions(view, each) for each in (name, *more)}
+        together = tuple(sorted(by_secret)) if len(by_secret) > 1 else ()
+        request = self._request(Do.RETRY, why, together=together)
+        lines = []
+        for each, versions in by_secret.items():
+            lines.append(self._effect_of_retry(each, versions, view))
+            lines += cautions(each, request, versions, view, spelling=self._spelling)
+        # One write, so that no cycle sees only some of them.
+        put = {f"{WISH}{n}": joined(request, view.wishes.get(n)).write() for n in by_secret}
+        return self._reply(*lines, *self._store(view, put))
+
+    def _effect_of_retry(
+        self, name: str, versions: Sequence[SecretVersion], view: SwarmView
+    ) -> str:
+        """Describe the retry of one secret. Raises ``WishRefused`` if it has no effect."""
         message = what_is_retried(name, versions, view)
         if not message:
             rolled_back = any(lifted(version, Do.RESUME) for version in versions)
@@ -258,7 +275,7 @@ class Operator:
                 f"no version of {name} is set aside for having failed",
                 hint=f"{resume} undoes the rollback" if rolled_back else "",
             )
-        return self._submit(name, self._request(Do.RETRY, why), versions, view, message)
+        return message
 
     def rotate(self, name: str, why: str, *, at_once: bool, first: bool) -> str:
         """Request a new generation of a leased credential.
@@ -437,7 +454,7 @@ class Operator:
     def expect_latest_writes(self, name: str) -> list[str]:
         """Let ``--wait`` await what Vault has now; return the warnings to print."""
         is_leased = any(secret.name == name and secret.leased for secret in self._desired.secrets)
-        if self.expected or is_leased:
+        if is_leased or any(each.is_named for each in self.expected):
             return []  # the request has named its version, or the bridge issues it
         view, fresh = self._read_both(name)
         for secret in self._concerned(name, view):

@@ -16,6 +16,7 @@ from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_hand_made, is_valid_alias
 from bridge.setup.first_config import FirstSecret
+from bridge.setup.pairs import pair_warnings
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
@@ -83,6 +84,7 @@ def convert(stack: Stack, mount: str, path: str, field: str, *, alias: bool = Tr
                 services = result.secrets[names[used[entry.key].name]].setdefault("services", {})
                 _add_service(services, stack, service, _file_fields(entry, result.notes))
     result.notes += _database_warnings(stack, used)
+    result.notes += pair_warnings(stack, used)
     return result
 
 

@@ -10,6 +10,7 @@ from bridge.decide.rollout.records import REASONS, changed_at
 from bridge.decide.rollout.restarts import hidden_loop_expiry
 from bridge.decide.rollout.rollback import return_without_resume, undo_steps
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.together import steps_for_several
 from bridge.decide.services.progress import VANISHING
 from bridge.decide.versions.failing import fails_after_all
 from bridge.model.advice.step import (
@@ -279,7 +280,9 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         message=message,
         is_named=has_failed_here,
         error=cause_of_failure(mark.why) if has_recovered and not is_undecided else "",
-        steps=recovery.WITHOUT_VERDICT if is_undecided else (),
+        steps=recovery.WITHOUT_VERDICT
+        if is_undecided
+        else steps_for_several(rollout, binding.name),
     )
     rollout.add(finding)
 

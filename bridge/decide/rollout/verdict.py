@@ -9,6 +9,7 @@ from enum import Enum, auto
 from bridge.decide.rollout import records, recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.unchanged import has_proven_bytes
 from bridge.decide.services.hung import ended_with_its_node, run_has_ended
 from bridge.decide.services.observed import is_own
 from bridge.decide.services.outage import fails_without
@@ -104,7 +105,14 @@ def _dead_credential(failure: Failure, version: SecretVersion) -> SecretVersion 
 
 
 def _proven(failure: Failure, version: SecretVersion) -> bool:
-    return version.is_proved_for(failure.rollout.service.id)
+    if version.is_proved_for(failure.rollout.service.id):
+        return True
+    # Unchanged bytes are no suspect. Alone they get a verdict, as file fields may have changed.
+    service_id = failure.rollout.service.id
+    updated = {change.secret for change in failure.changes}
+    updated |= {v.secret for v in failure.rollout.versions if v.is_rolling_to(service_id)}
+    has_company = bool(updated - {version.secret})
+    return has_company and has_proven_bytes(failure.rollout, version)
 
 
 def _reverted_with_a_candidate(failure: Failure, version: SecretVersion) -> bool:
@@ -499,6 +507,9 @@ def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVers
 def _is_cut_short(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the rollout was sent and still open, or the service failed after the bake."""
     service, context, version = rollout.service, rollout.context, change.version
+    later = (other.record for other in rollout.status.changes if other.secret == change.secret)
+    if any(record.back and record.index > change.record.index for record in later):
+        return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
         return change.record.index != service.index
     return not version.good and fails_after_all(service, version, context.swarm, context.now)

@@ -19,6 +19,7 @@ class Command:
     Attributes:
         to: The number or the Docker name of a rollback's target; None for the default.
         for_all: Whether it is for all secrets instead.
+        secrets: The secrets that it is for instead, if it names several.
     """
 
     name: Literal["adopt", "approve", "forget", "resume", "resync", "retry", "rollback", "rotate"]
@@ -27,6 +28,7 @@ class Command:
     )
     to: int | str | None = field(default=None, kw_only=True)
     for_all: bool = field(default=False, kw_only=True)
+    secrets: tuple[str, ...] = field(default=(), kw_only=True)
 
     @property
     def form(self) -> str:

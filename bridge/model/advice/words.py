@@ -64,7 +64,7 @@ def sentence(step: Step, code: str | None = None, *, place: str = "") -> str:
 def _command_line(command: Command, name: str) -> str:
     words = ["vault-bridge", command.name]
     if not command.for_all:
-        words.append(name)
+        words += command.secrets or [name]
     if command.to is not None:
         words += ["--to", str(command.to)]
     if command.flag:

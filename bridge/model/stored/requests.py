@@ -62,6 +62,7 @@ class OperatorRequest:
         shape: For ``resync``: the ``Content.shape`` in the command's configuration.
         by: The account that ran the command, self-reported; empty if unknown.
         adopts: For ``adopt``: the hand-made Docker secrets, each with the version that it equals.
+        together: For a ``retry`` of several secrets: all their names. They share one update.
         then: Earlier requests that are queued behind this one, in order.
         read_from: The label value that this was parsed from, if any.
     """
@@ -83,6 +84,7 @@ class OperatorRequest:
     written_until: str | None = None
     newest_known: str | None = None
     target_if_newer: str | None = None
+    together: tuple[str, ...] = ()
     read_from: str = field(default="", repr=False, compare=False)
 
     @property
@@ -123,6 +125,7 @@ class OperatorRequest:
         optional |= {"secret": self.secret, "shape": self.shape, "by": self.by}
         optional |= {"deletion": self.deletion, "written_until": self.written_until}
         optional |= {"newest_known": self.newest_known, "target_if_newer": self.target_if_newer}
+        optional |= {"together": self.together}
         optional |= {"adopts": [adopted.write() for adopted in self.adopts]}
         optional |= {"then": [request.write() for request in self.then]}
         return json.dumps({**raw, **{key: value for key, value in optional.items() if value}})
@@ -152,6 +155,7 @@ class OperatorRequest:
                 written_until=str(raw.get("written_until", "")) or None,
                 newest_known=str(raw.get("newest_known", "")) or None,
                 target_if_newer=str(raw.get("target_if_newer", "")) or None,
+                together=tuple(map(str, raw.get("together", ()))),
                 read_from=text,
             )
         except (ValueError, KeyError, TypeError, AttributeError):

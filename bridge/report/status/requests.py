@@ -23,7 +23,11 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
         yield f"Requests in Vault are not read: {status.message}"
     recent = [answer for answer in status.answers if now - moment(answer.at) < RECENT]
     if name:
-        recent = [answer for answer in recent if answer.request.partition(" ")[2] in ("", name)]
+        recent = [answer for answer in recent if {"", name} & _secrets_in(answer.request)]
     undone = [answer for answer in recent[MOST_SHOWN:] if answer.result != RequestResult.DONE]
     for answer in reversed(recent[:MOST_SHOWN] + undone):
         yield f"In Vault, {largest_unit(now - moment(answer.at))} ago: {answer_line(answer)}"
+
+
+def _secrets_in(request: str) -> set[str]:
+    return set(request.partition(" ")[2].split(","))

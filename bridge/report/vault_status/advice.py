@@ -197,7 +197,7 @@ class VaultReader:
         if command.name == "approve" and is_numbered and not command.for_all:
             # A later version, which nobody has seen, is not approved with it.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
-        name = "" if command.for_all else condition.name
+        name = "" if command.for_all else ",".join(command.secrets) or condition.name
         return f"{sentence(step)}: {self.requests.command(command.name, name, *flags)}"
 
 

@@ -1,0 +1,26 @@
+"""Recognises a version that cannot be why a service fails, since it has changed no byte."""
+
+from __future__ import annotations
+
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.model.stored.same_content import with_other_content
+from bridge.model.stored.secret_version import SecretVersion
+
+
+def has_proven_bytes(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether a version has the bytes of the working one that it replaced on a service.
+
+    A patch of one field gives every secret of the path a version, and each leaves its alias.
+    """
+    service_id = rollout.service.id
+    target = rollout.bindings[version.secret].target
+    older = [other for other in target.mirrors if other.order < version.order]
+    record = version.records.get(service_id)
+    if record:
+        former = next((other for other in older if record.before_ids == {other.id}), None)
+    else:  # a deploy has brought it
+        former = target.proven_before(version, service_id)
+    if former is None or former.is_quarantined_for(service_id):
+        return False
+    has_worked = bool(former.good) or former.has_baked(service_id)
+    return has_worked and former not in with_other_content(version, older)
