@@ -238,7 +238,7 @@ def test_a_rollback_of_a_skipped_version_restarts_nothing():
     shop = Shop(skips=True)
     shop.write()
     shop.write(user="u2")
-    shop.ask("rollback", None)
+    shop.ask("rollback", 1)
     assert (shop.has, shop.plan.conditions[0].running_version) == ({"db": "db_v1"}, 1)
 
 
