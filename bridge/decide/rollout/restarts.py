@@ -7,6 +7,7 @@ label, so that every process knows the next one for a repetition.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.workers import seems_a_worker
@@ -15,17 +16,26 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.task_history import RECOVERED
 from bridge.model.versions.labels import RESTARTS
 
 _MOST_SLOTS = 10
+
+_OVERDUE = 3
+"""A multiple of the time between two restarts."""
 
 
 def hidden_loop_expiry(rollout: ServiceRollout) -> float | None:
     """Return until when the restarts of a service count as a loop; None if they do not."""
     if not any(rollout.history.unseen_restarts(rollout.context.now)):
         return None
-    repeated = (times for times in _present(rollout).values() if len(times) > 1)
-    return max((times[0] + LATELY for times in repeated), default=None)
+    expiries = []
+    for times in _present(rollout).values():
+        for earlier, later in pairwise(times):
+            # The loop is over once its next restart is long overdue.
+            quiet = max(RECOVERED, _OVERDUE * (later - earlier))
+            expiries.append(min(later + quiet, earlier + LATELY))
+    return max((at for at in expiries if at > rollout.context.now), default=None)
 
 
 def restart_marks(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
