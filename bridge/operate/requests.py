@@ -56,7 +56,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import nearest
 from bridge.model.text.times import exact_timestamp, moment, timestamp
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.source import Ending, Source
+from bridge.model.versions.source import Ending, Identity, Source
 from bridge.observe.swarm.read import look_at_swarm
 from bridge.operate.refusal import WishRefused as WishRefused  # noqa: PLC0414 - a released path
 from bridge.operate.rollback import refusal_to_guess, with_target, with_target_if_newer
@@ -211,12 +211,8 @@ class Operator:
         has_new_value = bool(unmirrored) and not fresh.is_unchanged
         pending = view.wishes.get(name)
 
-        request = self._request(Do.ROLLBACK, why)
-        if is_unchecked:
-            now = fresh.began or self._clock()  # a server's clock is closer to Vault's
-            request = replace(request, written_until=exact_timestamp(now))
-        elif unmirrored:
-            request = replace(request, written_until=unmirrored[0].created)
+        until = self._kept_out_until(fresh, unmirrored, is_unchecked=is_unchecked)
+        request = self._request(Do.ROLLBACK, why, written_until=until)
         try:
             request, target = with_target(
                 request, name, to, versions, pending, vault_is_ahead=has_new_value
@@ -239,6 +235,15 @@ class Operator:
         identity = target.identity
         self.expected = [Expected(secret=name, version=identity.version, created=identity.created)]
         return self._submit(name, request, versions, view, "\n".join(lines))
+
+    def _kept_out_until(
+        self, fresh: FreshPaths, unmirrored: Sequence[Identity], *, is_unchecked: bool
+    ) -> str | None:
+        """Return ``OperatorRequest.written_until`` for a rollback."""
+        if is_unchecked:
+            now = fresh.began or self._clock()  # a server's clock is closer to Vault's
+            return exact_timestamp(now)
+        return unmirrored[0].created if unmirrored else None
 
     def retry(self, name: str, why: str, *, more: Sequence[str] = ()) -> str:
         """Retry versions that were set aside after a failure, and blocked rollouts, at once.
@@ -375,12 +380,7 @@ class Operator:
         if not name:
             unchecked += self._damaged_lines(view)
         if not approvals:
-            is_leased = any(s.name == name and s.leased for s in self._secrets(view))
-            hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
-            raise WishRefused(
-                f"no version of {name or 'any secret'} waits for approval",
-                hint=" ".join(unchecked) or (hint if is_leased and outside_windows else ""),
-            )
+            raise self._nothing_waits(name, view, unchecked, outside_windows=outside_windows)
         put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
         warnings = self._store(view, put)
         lines = [
@@ -391,6 +391,16 @@ class Operator:
             for n, approval in approvals.items()
         ]
         return "\n".join((*lines, *unchecked, *warnings))
+
+    def _nothing_waits(
+        self, name: str, view: SwarmView, unchecked: Sequence[str], *, outside_windows: bool
+    ) -> WishRefused:
+        is_leased = any(s.name == name and s.leased for s in self._secrets(view))
+        hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
+        return WishRefused(
+            f"no version of {name or 'any secret'} waits for approval",
+            hint=" ".join(unchecked) or (hint if is_leased and outside_windows else ""),
+        )
 
     def _may_be_damaged(self, name: str, view: SwarmView, fresh: FreshPaths) -> bool:
         """Return whether a secret has a version that is held as damaged, or is yet to be read."""
