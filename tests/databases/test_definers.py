@@ -58,9 +58,7 @@ def test_an_underscore_matches_no_other_database(shop, issue, setting):
 @pytest.mark.parametrize("performance_schema", ["on", "off"])
 def test_a_routine_hides_no_session_and_exposes_none(shop, issue, performance_schema):
     """Each user runs the other's routine, so the process list has their names crossed."""
-    shop.close()
-    shop.start_empty(shop.folder / "second", f"--performance-schema={performance_schema}")
-    shop.create_schema()
+    shop.start_anew(f"--performance-schema={performance_schema}")
     shop.script("setup")
     (former_login, revoke), (login, _) = issue(), issue()
     with (

@@ -32,6 +32,10 @@ class Relay:
         (self._listening,) = listeners
         threading.Thread(target=self._serve, daemon=True).start()
 
+    def move_to(self, port: int) -> None:
+        """Forward new connections to another server, and leave the open ones where they are."""
+        self._port = port
+
     def close(self) -> None:
         """Take no more connections."""
         self._listening.shutdown(socket.SHUT_RDWR)

@@ -39,7 +39,9 @@ class MysqlShop(Shop):
     error = pymysql.MySQLError
     program = f"{ROOT}/build/mysql/bin/mysqld"
     client = f"{ROOT}/build/mysql/bin/mysql --defaults-file=client.cnf"
-    _dump = f"{ROOT}/build/mysql/bin/mysqldump --defaults-file=client.cnf --set-gtid-purged=off"
+    dump_client = (
+        f"{ROOT}/build/mysql/bin/mysqldump --defaults-file=client.cnf --set-gtid-purged=off"
+    )
     _initialize = program + " {} --initialize-insecure"
 
     def start_empty(self, folder, *more):
@@ -63,6 +65,35 @@ class MysqlShop(Shop):
 
     def close(self):
         self._server.kill()
+
+    def start_anew(self, *options):
+        """Replace the server by one with further options, and the same schema and users."""
+        self.close()
+        self.start_empty(self.folder / "second", *options)
+        self.create_schema()
+
+    def add_user(self, name, *grants, host="%", options=""):
+        """Create a user with grants such as ``select on orders``, and return its login."""
+        account = f"'{name}'@'{host}'"
+        self.execute(
+            f"use `{DATABASE}`",
+            f"create user {account} identified by '{self.password}' {options}",
+            *(f"grant {grant} to {account}" for grant in grants),
+        )
+        return name, self.password
+
+    def allowed(self, login, statements):
+        """Return the statements that the server does not deny."""
+        permitted = set()
+        with self.connect(login) as connection:
+            for statement in statements:
+                try:
+                    run(connection, statement)
+                    permitted.add(statement)
+                except self.error as error:
+                    if "denied" not in str(error):
+                        raise
+        return permitted
 
     def execute(self, *statements):
         login = {"user": "root", "password": self.password, "autocommit": True}
@@ -104,7 +135,7 @@ class MysqlShop(Shop):
         return {name for (name,) in self.execute("select User from mysql.user")}
 
     def dump(self):
-        self.sh(f"{self._dump} --routines --events {DATABASE} > dump")
+        self.sh(f"{self.dump_client} --routines --events {DATABASE} > dump")
 
     def load_dump(self):
         """A view cannot be loaded while its function lacks the definer. The page has this cure."""
@@ -118,5 +149,5 @@ class MariaDbShop(MysqlShop):
     kind = "mariadb"
     program = "/usr/sbin/mariadbd"
     client = "mariadb --defaults-file=client.cnf"
-    _dump = "mariadb-dump --defaults-file=client.cnf"
+    dump_client = "mariadb-dump --defaults-file=client.cnf"
     _initialize = "mariadb-install-db {} --skip-test-db"

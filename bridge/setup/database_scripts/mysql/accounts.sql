@@ -1,12 +1,17 @@
 -- Vault's own account. These statements only add rights, and lock no table of the application.
 GRANT CREATE USER, PROCESS ON *.* TO '@admin@'@'%';
-GRANT ALL ON `@database_pattern@`.* TO '@admin@'@'%' WITH GRANT OPTION;
-@include right_to_kill.sql@
+GRANT SELECT (User, Host) ON mysql.user TO '@admin@'@'%';
 
--- The procedures of a revocation have their own database, where no migration can change them.
+-- The procedures that Vault calls have their own database, where no migration can change them.
 CREATE DATABASE IF NOT EXISTS `@tools@`;
 USE `@tools@`;
 GRANT SELECT, INSERT, DELETE, EXECUTE ON `@tools@`.* TO '@admin@'@'%';
+
+-- The users that Vault has created with this role.
+CREATE TABLE IF NOT EXISTS issued (name VARBINARY(128) PRIMARY KEY);
+
+-- The rights that earlier runs have seen. A later run adds only others, and so undoes no edit of the role.
+CREATE TABLE IF NOT EXISTS seen_rights (line VARBINARY(760) PRIMARY KEY);
 
 -- The revoked accounts that are kept, locked, because they define something.
 CREATE TABLE IF NOT EXISTS retired (name VARBINARY(128) PRIMARY KEY);
@@ -19,6 +24,46 @@ CREATE OR REPLACE SQL SECURITY INVOKER VIEW definers AS
 @include sessions.sql@
 
 DELIMITER //
+-- After a switchover, Vault may still reach the former primary. A change there would only seem to work.
+DROP PROCEDURE IF EXISTS require_primary//
+CREATE PROCEDURE require_primary() SQL SECURITY INVOKER
+IF CONCAT(@@global.read_only) NOT IN ('0', 'OFF') THEN
+  SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'this server is read-only: Vault must reach the primary';
+END IF//
+
+DROP PROCEDURE IF EXISTS register//
+CREATE PROCEDURE register(created VARBINARY(128)) SQL SECURITY INVOKER
+BEGIN
+  CALL require_primary();
+  INSERT IGNORE INTO issued VALUES (created);
+END//
+
+@include create_user.sql@
+
+-- A migration may drop a table, column, routine or role. That must not stop the next rotation.
+DROP PROCEDURE IF EXISTS if_present//
+CREATE PROCEDURE if_present(wanted TEXT CHARSET utf8mb4) SQL SECURITY INVOKER
+BEGIN
+  DECLARE EXIT HANDLER FOR 1049, 1054, 1146, 1305, 1959, 3523, 3530 BEGIN END;
+  SET @statement = wanted;
+  PREPARE grant_right FROM @statement;
+  EXECUTE grant_right;
+END//
+
+-- A user has one account for each host from which it may log in.
+DROP PROCEDURE IF EXISTS on_each_host//
+CREATE PROCEDURE on_each_host(verb TINYBLOB, login VARBINARY(128), ending TINYBLOB) SQL SECURITY INVOKER
+BEGIN
+  CALL require_primary();
+  SET SESSION group_concat_max_len = 1048576;
+  SELECT CONVERT(CONCAT(verb, ' ', GROUP_CONCAT(QUOTE(login), '@', QUOTE(Host)), ' ', ending) USING utf8mb4)
+  INTO @statement FROM mysql.user WHERE CAST(User AS BINARY) = login;
+  IF @statement IS NOT NULL THEN
+    PREPARE change_user FROM @statement;
+    EXECUTE change_user;
+  END IF;
+END//
+
 -- Returns once every session is known to be another user's. Otherwise it fails, and Vault retries.
 DROP PROCEDURE IF EXISTS kill_sessions//
 CREATE PROCEDURE kill_sessions(revoked VARBINARY(128)) SQL SECURITY INVOKER
@@ -55,19 +100,19 @@ DROP PROCEDURE IF EXISTS retire//
 CREATE PROCEDURE retire(revoked VARBINARY(128)) SQL SECURITY INVOKER
 BEGIN
   DECLARE unused VARBINARY(128) DEFAULT '';
+  CALL require_primary();
   INSERT IGNORE INTO retired VALUES (revoked);
   sweep: LOOP
     SELECT MIN(name) INTO unused FROM retired
-    WHERE name > unused AND CONCAT(name, '@%') NOT IN (SELECT account FROM definers);
+    WHERE name > unused AND name NOT IN (SELECT SUBSTRING_INDEX(account, '@', 1) FROM definers);
     IF unused IS NULL THEN
       LEAVE sweep;
     END IF;
     BEGIN
       -- MySQL keeps an account that defines something in a copy of the database. It stays locked.
       DECLARE EXIT HANDLER FOR 4006, 1227 BEGIN END;
-      SET @statement = CONCAT('DROP USER IF EXISTS ', QUOTE(CONVERT(unused USING utf8mb4)), '@''%''');
-      PREPARE drop_user FROM @statement;
-      EXECUTE drop_user;
+      CALL on_each_host('DROP USER IF EXISTS', unused, '');
+      DELETE FROM issued WHERE name = unused;
       DELETE FROM retired WHERE name = unused;
     END;
   END LOOP;

@@ -1,14 +1,16 @@
-find_user() { echo "SELECT User FROM mysql.user WHERE User = '$1'" | sql; }
+find_user() { ask "SELECT User FROM mysql.user WHERE User = '$1'"; }
 
+# The role's own statements give the static user the rights, hosts and limits of Vault's users.
 create_static_user() {
-  if [ -n "$static_user" ]; then
-    set_password 'ALTER USER' '@static@'
-  else
-    set_password 'CREATE USER' '@static@'
-  fi
-  sql <<'STATEMENTS'
-@include static.sql@
-STATEMENTS
+  : >"$work/role"
+  [ -z "$role_connection" ] || statements_of creation_statements >"$work/role"
+  [ -s "$work/role" ] || [ -n "$static_user" ] ||
+    refuse "$mount/roles/$name has no rights that @static@ could get: first run the script of the setup."
+  hash_passwords <"$work/role" | sed '/^CALL [^ ]*[.]register(/d; s/{{name}}/@static@/g' >"$work/static"
+  hosts=$(hosts_of '@static@')
+  sed -n '/{{password}}/p' "$work/static" | while read -r statement; do create_user_by "$statement"; done
+  sed '/{{password}}/d' "$work/static" | sql >/dev/null
+  for host in $hosts; do set_password 'ALTER USER' '@static@' "$host"; done
 }
 
 drop_admin() {

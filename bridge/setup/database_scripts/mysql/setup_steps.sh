@@ -1,101 +1,306 @@
 plugin=mysql-database-plugin
 scheme=mysql
+case $tls in
+  verify-full) driver_tls=true ssl_mode=VERIFY_IDENTITY ;;
+  require) driver_tls=skip-verify ssl_mode=REQUIRED ;;
+  *) driver_tls=false ssl_mode=DISABLED ;;
+esac
 query=''
-case $tls in verify-full) tls=true ;; require) tls=skip-verify ;; *) tls=false ;; esac
+[ "$tls" = disable ] || query="?ssl-mode=$ssl_mode"
 url="{{username}}:{{password}}@tcp(@address@)/"
 # tls_ca switches verified TLS on by itself, and OpenBao ignores it beside this parameter.
-[ -n "$ca" ] || url="$url?tls=$tls"
+[ -n "$ca" ] || url="$url?tls=$driver_tls"
 ca_field=${ca:+tls_ca=@$ca}
 refused_login='Access denied'
+unknown_user='is not loaded'  # MySQL picks any login method for an unknown user
 
-accounts_statements() {
-  cat <<'STATEMENTS'
-@include accounts.sql@
-STATEMENTS
+@include dialect.sh@
+
+@include rights.sh@
+
+@include role.sh@
+
+# --- the checks ---
+
+check_database() {
+  copy_anew="to copy the rights of @user@ anew, run: vault write $mount/roles/$name creation_statements=''"
+  copy_anew="$copy_anew, then this script, and rotate"
+  tools=$(ask "USE \`@database@\`; SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '@tools@'")
+  if printf %s "$tools" | grep -qvxE 'retired|definers|sessions|issued|seen_rights'; then
+    refuse "The database @tools@ belongs to somebody else: choose another --name."
+  fi
+
+  parse_answer % 'SHOW GRANTS' >"$work/of_client"
+  for right in 'CREATE USER' PROCESS "$right_to_kill"; do
+    [ -n "$(where of_client "right == \"$right\" || right == \"ALL PRIVILEGES\"")" ] ||
+      refuse "Vault's account needs $right ON *.*, which the client's user lacks: log in as one that can grant it."
+  done
+  : >"$work/kept_roles"
+  read_rights '@user@' of_user
+  apply passable of_client kept_roles of_user >"$work/judged"
+  where judged 'reason == ""' >"$work/passing"
+
+  # A server that has lost its accounts may have a new @user@, to which an image has granted everything.
+  admin_hosts=$(hosts_of '@admin@')
+  : >"$work/seen"
+  if [ -n "$admin_hosts" ] && contains "$tools" seen_rights; then
+    ask "SELECT line FROM \`@tools@\`.seen_rights" >"$work/seen"
+  fi
+  plan_creation
+  plan_revocation
+  find_lost_definers
+
+  password_policy=''
+  printf '%s\n' "$variables" | grep -Eq '^(validate_password|simple_password_check|cracklib_password_check)' || return 0
+  [ -n "$details" ] && [ -n "$(vault read -field=password_policy "$mount/config/$name")" ] ||
+    password_policy=vault-bridge-database
 }
 
-lost_definers_statements() {
-  cat <<'STATEMENTS'
+can_define() { [ -n "$(where of_creation 'right ~ /^(CREATE VIEW|CREATE ROUTINE|TRIGGER|EVENT)$/')" ]; }
+
+find_lost_definers() {
+  sql >"$work/missing" <<'STATEMENTS'
 @include lost_definers.sql@
 STATEMENTS
+  if can_define; then cat "$work/missing"; else sed '/^v-/d' "$work/missing"; fi >"$work/lost_definers"
 }
 
-stays_statements() {
-  cat <<'STATEMENTS'
+try_address() {
+  if grep -q -e --ssl-mode "$work/help"; then
+    set -- "--ssl-mode=$ssl_mode" --get-server-public-key
+    [ "$tls$ca" != verify-full ] || set -- "$@" --ssl-capath=/etc/ssl/certs
+  else
+    case $tls in
+      verify-full) set -- --ssl --ssl-verify-server-cert ;;
+      require) set -- --ssl --skip-ssl-verify-server-cert ;;
+      *) set -- --skip-ssl ;;
+    esac
+  fi
+  log_in "$probe" --protocol=tcp '--host=@host@' --port=@port@ "$@" ${ca:+"--ssl-ca=$ca"} '--execute=DO 0'
+}
+
+connection_advice() {
+  if grep -Eqi 'x509|certificate' "$work/error"; then
+    echo "A certificate that the server has made itself names no host, so nobody can verify it."
+    echo "For such a server, print the script with --tls require, which encrypts without verifying."
+  elif grep -qi 'not support' "$work/error"; then
+    echo "The server offers no TLS: give it a certificate, or print the script with --tls disable."
+  fi
+}
+
+# --- the changes ---
+
+create_accounts() {
+  [ -z "$password_policy" ] || write_password_policy
+  [ -n "$admin_hosts" ] || set_password 'CREATE USER' '@admin@'
+  # Vault cannot replace a password that was marked as expired.
+  is_expired=$(ask "SELECT password_expired FROM mysql.user WHERE User = '@admin@'")
+  [ "$is_expired" != Y ] || set_admin_password
+  ask "ALTER USER '@admin@'@'%' $lasting_password; GRANT $right_to_kill ON *.* TO '@admin@'@'%'"
+  sql <<'STATEMENTS'
+@include accounts.sql@
+STATEMENTS
+  [ -n "$admin_hosts" ] || ask "DELETE FROM \`@tools@\`.seen_rights"
+}
+
+# Vault's usual passwords may have only one character of a class, which the server would refuse now and then.
+write_password_policy() {
+  ! vault read "sys/policies/password/$password_policy" >/dev/null 2>&1 || return 0
+  {
+    echo 'length = 48'
+    printf 'rule "charset" {\n  charset = "%s"\n  min-chars = 4\n}\n' \
+      abcdefghijklmnopqrstuvwxyz ABCDEFGHIJKLMNOPQRSTUVWXYZ 0123456789 '_.~-'
+  } | vault write "sys/policies/password/$password_policy" policy=- >/dev/null
+}
+
+with_connection_fields() {
+  # A lasting connection would stay with the former primary after a switchover.
+  case $(detail max_connection_lifetime) in '' | 0 | 0s) set -- "$@" max_connection_lifetime=1s ;; esac
+  "$@" "root_rotation_statements=CALL \`@tools@\`.require_primary(); $rotation" \
+    ${password_policy:+"password_policy=$password_policy"}
+}
+
+set_admin_password() { set_password 'ALTER USER' '@admin@'; }
+create_probe() { set_password 'CREATE USER' "$probe"; }
+drop_probe() { ask "DROP USER '$probe'@'%'"; }
+
+grant_rights() {
+  # With these five rights, a revocation sees every definer.
+  for right in SELECT 'SHOW VIEW' TRIGGER EVENT EXECUTE; do
+    printf '%%\t%s\t%s\n' "$right" "$whole_database"
+  done | cat - "$work/of_creation" | apply passable of_client kept_roles - >"$work/needed"
+  where needed 'reason == ""' | apply grantor | sql
+
+  describe '  new since the last run: ' <"$work/added" >&2
+  # The users at work get those too, and again the rights on routines that a migration has replaced.
+  where of_creation 'target ~ /^(PROCEDURE|FUNCTION|PACKAGE)/' | grep -xFf "$work/passing" |
+    cat - "$work/added" >"$work/due"
+  ask "SELECT User, Host FROM mysql.user WHERE CAST(User AS BINARY) IN
+    (SELECT name FROM \`@tools@\`.issued WHERE name NOT IN (SELECT name FROM \`@tools@\`.retired))" >"$work/live"
+  while read -r live_user host; do
+    where due "\$1 == \"$host\"" | apply statements | sed "s/{{name}}/$live_user/"
+  done <"$work/live" | sql
+}
+
+restore_definers() {
+  while read -r definer; do
+    host=${definer##*@} definer=${definer%@*}
+    make_password  # which nobody keeps
+    set_password 'CREATE USER' "$definer" "$host" 'ACCOUNT LOCK'
+    where of_creation 'is_privilege(right) && !is_administrative(right, target)' | sed "s|^[^$tab]*|$host|" |
+      apply statements | sed "s/{{name}}/$definer/" | sql
+    [ "$definer" = '@user@' ] || ask "INSERT IGNORE INTO \`@tools@\`.retired VALUES ('$definer')"
+  done <"$work/lost_definers"
+  echo "  If the restore had stopped at error 1449, load the dump again, and repeat this script." >&2
+}
+
+move_objects() {
+  [ ! -s "$work/lost_definers" ] ||
+    step "create the missing accounts that views, triggers or routines run as, and lock them" restore_definers
+}
+
+# --- the proof ---
+
+compare_rights() {
+  read_rights "$login" of_login
+  grep -q "${tab}LOGIN$tab" "$work/of_login" ||
+    refuse "The client does not find $login, which Vault has created: point it at the server of @address@."
+  # The role is written by now. After a restore, its own rights count as seen too.
+  [ -s "$work/seen" ] || [ ! -s "$work/stored" ] || cp "$work/of_stored" "$work/seen"
+  cat "$work/seen" "$work/passing" |
+    sed "s/['\\\\]/&&/g; s/.*/INSERT IGNORE INTO \`@tools@\`.seen_rights VALUES ('&');/" | sql
+  if [ ! -s "$work/of_user" ]; then
+    echo "unknown @user@ was missing, so the role keeps its rights"
+    return
+  fi
+
+  apply beyond of_user of_login >"$work/extra"
+  if grep -qxF "$origin" "$work/creation"; then
+    # A right that @user@ once had may be in use.
+    grep -vxFf "$work/seen" "$work/extra" | describe 'gained ' "$copy_anew"
+    grep -xFf "$work/seen" "$work/extra" | describe 'wider ' "$copy_anew"
+  else
+    describe 'wider ' "$copy_anew" <"$work/extra"
+  fi
+  apply beyond of_login passing | describe 'lost ' "nothing, if that is meant or the object is gone; otherwise, $copy_anew"
+  where judged 'reason != ""' | apply beyond of_login - | describe 'lost '  # list_stays has their remedies
+}
+
+prepare_read() {
+  # A table that is in use may be locked.
+  busy=$(ask "SHOW OPEN TABLES FROM \`@database@\` WHERE In_use > 0")
+  tables=$(ask "SHOW FULL TABLES FROM \`@database@\` WHERE Table_type = 'BASE TABLE'")
+  printf '%s\n' "$tables" | cut -f1 | grep -vxF -e "$(printf %s "$busy" | cut -f2)" |
+    sed -n "s/^[A-Za-z0-9_ -]\{1,\}\$/\`@database@\`.\`&\`/p" >"$work/tables"
+  # The login may match any of the user's hosts, so each of them must be allowed to read the table.
+  where of_login 'right == "LOGIN"' | cut -f1 | while read -r host; do
+    sed "s|^|$host${tab}SELECT$tab|" "$work/tables"
+  done | apply beyond of_login - | cut -f3 >"$work/unreadable"
+  table=$(grep -vxFf "$work/unreadable" "$work/tables" | sed 1q)
+  read_query="SELECT 1 FROM ${table:-information_schema.SCHEMATA} LIMIT 1"
+  read_database=information_schema
+  [ -z "$table" ] || read_database='@database@'
+}
+
+log_in() {  # log_in USER OPTION...
+  printf '%s\n' "$password" |
+    with_plain_output client_without_terminal --unbuffered --connect-timeout=10 --password --user "$@"
+}
+
+session() {
+  set -- "--execute=SELECT ''; SELECT 'proof:in'; SET lock_wait_timeout = 10, $time_limit = 0; $read_query;
+    SELECT 'proof:read'; DO SLEEP($1); $read_query; SELECT 'proof:usable'"
+  [ "$route" = client ] || set -- "$@" --protocol=tcp '--host=@host@' --port=@port@
+  log_in "$login" "--database=$read_database" "$@"
+}
+
+why_no_login() {
+  if [ -n "$(where of_login 'right == "LOGIN" && target ~ /X509|SUBJECT|ISSUER|CIPHER/')" ]; then
+    echo "Like @user@, Vault's users need a certain certificate or cipher, which the client may lack."
+  elif ! grep -q "^%${tab}LOGIN" "$work/of_login"; then
+    echo "Like @user@, Vault's users may log in only from: $(where of_login 'right == "LOGIN"' | cut -f1 | paste -sd' ' -)"
+  fi
+}
+login_advice() { why_no_login; }
+
+dynamic_users() {
+  {
+    if [ -n "$(ask "SHOW TABLES FROM \`@tools@\` LIKE 'issued'")" ]; then
+      echo "SET group_concat_max_len = 1048576; SELECT GROUP_CONCAT(name) INTO @issued FROM \`@tools@\`.issued;"
+    fi
+    cat <<'STATEMENTS'
+@include users.sql@
+STATEMENTS
+  } | sql
+}
+
+# --- the report ---
+
+list_moves() {
+  if can_replace_role; then
+    describe "each of those users gets, like @user@: " <"$work/passing"
+  else
+    echo "the role keeps its rights"
+    describe "the role and its users get, like @user@: " <"$work/added"
+  fi
+  echo "the database @tools@ holds the procedures with which Vault creates and revokes them"
+  [ -z "$password_policy" ] || echo "Vault uses the password policy $password_policy, since the server checks passwords"
+  sed 's/.*/the missing account & is created and locked, since a view, trigger or routine runs as it/' "$work/lost_definers"
+}
+
+list_stays() {
+  by_hand="if the application needs it, grant it to @admin@ WITH GRANT OPTION, and add it to the role's creation_statements"
+  where judged 'reason == "administrative"' | apply beyond of_creation - |
+    describe '' "rights over the server are never passed on; $by_hand"
+  where judged 'reason == "ungrantable"' | apply beyond of_creation - |
+    describe '' "the client's user cannot grant it; if the application needs it, run this script as one that can"
+  where judged 'reason == "unquotable"' | apply beyond of_creation - |
+    describe '' "Vault's statements cannot hold that name; rename the object, or grant the right on its database"
+  sql <<'STATEMENTS'
 @include stays.sql@
 STATEMENTS
 }
 
-creation_statements() {
-  for_this_server <<'STATEMENTS'
-@include creation.sql@
-STATEMENTS
+list_warnings() {
+  list_logged_passwords
+  if [ -n "$dry_run" ] && [ -s "$work/of_user" ]; then
+    where of_creation 'is_privilege(right)' | apply beyond of_user - |
+      describe "the role has more rights than @user@: " "$copy_anew"
+  fi
+  if [ -n "$(where of_creation 'is_privilege(right) && !is_on_database(target)')" ]; then
+    echo "Vault's users have copies of rights on single tables or routines, which a later GRANT to @user@ does not change" \
+      "=> run this script after each migration that grants a right or replaces such a routine"
+  fi
+  where of_creation 'reaches(target, "@tools@") && right !~ /^(SELECT|SHOW)/' |
+    describe "a wildcard lets the application change Vault's procedures in @tools@: " "choose a --name that it does not match"
+  if can_define && is_on log_bin && ! is_on log_bin_trust_function_creators; then
+    echo "with a binary log, only an administrator can create triggers and functions" \
+      "=> if migrations do that, set log_bin_trust_function_creators"
+  fi
+  printf '%s %s %s %s\n' \
+    "Vault's users are not fit for backups: mysqldump --routines can fail, and loading a dump can stop after it has dropped a view" \
+    "=> load dumps as an administrator, and dump with --no-tablespaces and this account: CREATE USER '${name}_backup' IDENTIFIED BY $backup_password;" \
+    "GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, EXECUTE, LOCK TABLES ON $whole_database TO '${name}_backup';" \
+    "GRANT $right_to_dump_routines TO '${name}_backup';"
 }
 
-revocation_statements() {
-  cat <<'STATEMENTS'
-@include revocation.sql@
-STATEMENTS
+dsn_note() {
+  [ -n "$query" ] || return 0
+  printf '\n%s\n' "Some drivers ignore or refuse ssl-mode: ask for TLS with your driver's parameter${ca:+, and give it the CA}."
 }
 
-check_database() {
-  found=$(echo "USE \`@database@\`; SELECT User FROM mysql.user WHERE User IN ('@user@', '@admin@');" | sql)
-  [ -n "$found" ] || "$is_repair" || refuse "The user @user@ does not exist: correct --user, without a host."
-  found=$(echo "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '@tools@'
-    AND TABLE_NAME NOT IN ('retired', 'definers', 'sessions')" | sql)
-  [ -z "$found" ] || refuse "The database @tools@ belongs to somebody else: choose another --name."
+former_login() {
+  hosts=$(hosts_of '@user@') || exit 1
+  [ -n "$hosts" ] || echo "@user@ does not exist"
+  for host in $hosts; do
+    shown=$(ask "SHOW CREATE USER '@user@'@'$host'") || exit 1
+    if contains "$shown" ' ACCOUNT LOCK'; then
+      echo "@user@ cannot log in from '$host': it is locked"
+    elif [ -n "$(where of_user 'right ~ /^(CREATE USER|SUPER|ALL PRIVILEGES)$/')" ]; then
+      echo "@user@ can still log in from '$host' => it is an administrator: once no task uses it, change its password, and never lock it"
+    else
+      echo "@user@ can still log in from '$host' => once no task uses it: ALTER USER '@user@'@'$host' ACCOUNT LOCK;" \
+        "and remove MYSQL_USER or MARIADB_USER, with the password, from the database's service"
+    fi
+  done
 }
-
-list_moves() {
-  echo "no object: each of Vault's users gets all rights on @database@, also for migrations"
-  echo "a new database, @tools@, holds the procedures that revoke them"
-  repairs=$(lost_definers_statements | sql) || exit 1
-  [ -z "$repairs" ] || printf '%s\n' "lost definers return as locked accounts:" "$repairs"
-}
-list_stays() { stays_statements | sql; }
-
-create_accounts() {
-  set_password 'CREATE USER IF NOT EXISTS' '@admin@'
-  accounts_statements | sql
-}
-
-restore_definers() {
-  repairs=$(lost_definers_statements | sql)
-  printf '%s\n' "$repairs" | sql
-  [ -z "$repairs" ] ||
-    echo "  If the restore had stopped at error 1449, load the dump again, and repeat this script." >&2
-}
-move_objects() { step "recreate lost definers as locked accounts" restore_definers; }
-
-set_admin_password() { set_password 'ALTER USER' '@admin@'; }
-create_probe() { set_password 'CREATE USER' "$probe"; }
-drop_probe() { echo "DROP USER '$probe'@'%'" | sql; }
-outdated_fields() { ! is_outdated_role || echo creation_statements revocation_statements; }
-
-prepare_read() {
-  # A table that is in use may be locked.
-  busy=$(echo "SHOW OPEN TABLES FROM \`@database@\` WHERE In_use > 0" | sql)
-  tables=$(echo "SHOW FULL TABLES FROM \`@database@\` WHERE Table_type = 'BASE TABLE'" | sql)
-  table=$(printf '%s\n' "$tables" | cut -f1 | grep -vxF -e "$(printf %s "$busy" | cut -f2)" |
-    sed -n '/^[A-Za-z0-9_ -]*$/{p;q;}')
-  read_query='SHOW TABLES'
-  [ -z "$table" ] || read_query="SELECT 1 FROM \`$table\` LIMIT 1"
-}
-
-session() {
-  set -- "--execute=SELECT ''; SELECT 'proof:in'; SET lock_wait_timeout = 10; $read_query;
-    SELECT 'proof:read'; DO SLEEP($1); $read_query; SELECT 'proof:usable'"
-  [ "$route" = client ] || set -- "$@" --protocol=tcp '--host=@host@' --port=@port@
-  printf '%s\n' "$password" | client_without_terminal \
-    --batch --unbuffered --skip-column-names --skip-force --skip-reconnect --connect-timeout=10 \
-    "--user=$login" --password '--database=@database@' "$@"
-}
-
-dynamic_users() {
-  sql <<'SQL'
-SELECT User FROM mysql.db WHERE Db = '@database_pattern@' AND User LIKE 'v-%'
-  AND CAST(User AS BINARY) NOT IN (SELECT name FROM `@tools@`.retired)
-SQL
-}
-
-retirement_of() { revocation_statements | sed "/^--/d; s/{{name}}/$1/"; }

@@ -1,0 +1,1 @@
+-- Vault itself runs CREATE USER, since MySQL keeps the password of that statement out of its logs.

@@ -1,0 +1,10 @@
+# MySQL itself keeps the passwords of these statements out of its logs.
+set_password() {  # set_password 'CREATE USER' NAME [HOST [OPTIONS]]
+  ask_with_password "$1 '$2'@'${3:-%}' IDENTIFIED BY '$password' ${4:-};"
+}
+hash_passwords() { cat; }
+
+create_user_by() {  # create_user_by STATEMENT_OF_THE_ROLE
+  set -- "$(printf %s "$1" | sed "s/^CREATE USER '/CREATE USER IF NOT EXISTS '/")" '{{password}}'
+  ask_with_password "${1%%"$2"*}$password${1#*"$2"}"
+}

@@ -1,2 +1,0 @@
--- MySQL has no KILL USER, so kill_sessions ends each session.
-GRANT CONNECTION_ADMIN ON *.* TO '@admin@'@'%';
