@@ -511,7 +511,7 @@ def _suspects_alone(case: _Case) -> Iterator[Hold]:
     suspects.sort(key=_is_unchanged_value)
     moving = rollout.moving or rollout.service.update in MOVING
     stopped = bool(rollout.status.changes) and not moving
-    if suspects and (rollout.unhealthy or stopped) and not _has_recovered(rollout):
+    if (rollout.unhealthy or stopped) and not _has_recovered(rollout):
         if not moving and _cure_only_together(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"

@@ -64,16 +64,17 @@ def bake_of(
     if service.id not in context.memory.watches:
         unwatched = max(0.0, watch.since - max(starts, default=watch.since))
 
-    note = None
-    if run_proves_at > ends_at:
-        note = "no run on it has ended yet"
-        if run_proves_at < inf:
-            note += (
-                f": as a worker it bakes until one does, or {timestamp(run_proves_at - unwatched)}"
-            )
-    elif cause:
-        note = f"it bakes until {timestamp(ends_at - unwatched)}, since {cause}"
+    note = _note(cause, ends_at - unwatched, run_proves_at - unwatched)
     return Bake(ends_at, run_proves_at, note)
+
+
+def _note(cause: str | None, ends_at: float, run_proves_at: float) -> str | None:
+    no_run = "no run on it has ended yet"
+    if run_proves_at == inf:
+        return no_run
+    if run_proves_at > ends_at:
+        return f"{no_run}: as a worker it bakes until one does, or {timestamp(run_proves_at)}"
+    return f"it bakes until {timestamp(ends_at)}, since {cause}" if cause else None
 
 
 def _length(
