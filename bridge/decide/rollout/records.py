@@ -14,7 +14,7 @@ from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
-from bridge.decide.services.workers import longest_run, usual_run
+from bridge.decide.services.workers import known_uptime, longest_run, usual_run
 from bridge.decide.versions.target import Target
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
@@ -57,7 +57,7 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
             )
             put[aside_label(service.id)] = suspect.write()
         written = version.open_record(service.id)
-        if binding.alone or not written or replace(written, at=at) != record:
+        if binding.alone or not written or replace(written, at=at, uptime=record.uptime) != record:
             why = f"{service.name} is about to be rolled to it"
             yield Annotate.on(version, reason=Reason.NEW_VERSION, why=why, put=put)
 
@@ -115,6 +115,7 @@ def _new_record(
         baked=version.has_baked(service.id),
         run=run,
         longest_run=longest_run(service, swarm) if run else 0.0,
+        uptime=0 if run else known_uptime(service, rollout.context),
         scaled_from=service.count if rollout.reruns else count_before_scaling(service, swarm),
     )
     if binding.is_rollback:
@@ -152,7 +153,7 @@ def _recovers_from_a_try(rollout: ServiceRollout, binding: Binding, version: Sec
 
 def _shows_usual_behaviour(rollout: ServiceRollout) -> bool:
     """Return whether no version in the spec is in doubt, and so may be why tasks exit."""
-    if rollout.status.changes or any(map(awaits_recovery, rollout.ready)):
+    if rollout.status.changes:
         return False
     return not any(b.is_rollback or b.has_ended or b.damage for b in rollout.bindings.values())
 
@@ -247,11 +248,10 @@ def quarantine(
         undecided: Whether it may be tried again. A failed generation gets a successor instead.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
-    tries = version.tries_on(service.id)
-    if undecided and not version.leased:
-        tries = tries or Tries(frame=service.frame, at=at)
-    elif by != By.FAILURE:
-        tries = None  # a failure keeps them, since the former version may yet fail too
+    tries = None
+    # A failure has them too, since the former version may yet fail as well.
+    if (undecided or by == By.FAILURE) and not version.leased:
+        tries = version.tries_on(service.id) or Tries(frame=service.frame, at=at)
     mark = Quarantine(by, at, why, tries=tries)
     put = {aside_label("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"

@@ -150,6 +150,8 @@ def outlook(rollout: ServiceRollout, binding: Binding) -> str:
         when = f"when the next task fails, or else {when}"
     elif at:
         when = f"at {timestamp(at)}"
+    elif rollout.status.lacks_tasks:
+        when += ", so it needs `retry` if the former value is revoked"
     return f"v{number} may be innocent, and is tried again {when}"
 
 

@@ -339,9 +339,10 @@ def acquit_newer(rollout: ServiceRollout, proven: SecretVersion, failure: str) -
         mark = version.asides.get(rollout.service.id)
         if mark and (mark.by == By.FAILURE or mark.tried) and proven.order < version.order:
             why = f"{mark.why}; the service fails on {proven.docker_name} too: {failure}"
-            # An old verdict may be an earlier release's, and the former version has worked since.
+            # After an old verdict the former version has worked, and this is another failure.
             age = rollout.context.now - moment(mark.at)
-            undecided = mark.is_undecided or age < rollout.context.rollout.timeout + LATELY
+            is_recent = age < rollout.context.rollout.timeout + LATELY
+            undecided = mark.is_undecided or (is_recent and mark.tries is not None)
             records.quarantine(rollout, version, By.SERVICE, why, undecided=undecided)
 
 
@@ -368,7 +369,8 @@ def review(rollout: ServiceRollout) -> None:
 def _is_refuted(mark: Quarantine, version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether a service has failed on its former value just after it left a version."""
     was_reverted = mark.by == By.SERVICE and version.good
-    if not (mark.by == By.FAILURE or was_reverted):
+    is_revisable = mark.by == By.FAILURE and mark.tries is not None
+    if not (is_revisable or was_reverted):
         return False
     if version.withdrawn and not any(rollout.history.ended(CRASHES, having=[version.id])):
         return False  # the verdict is another service's

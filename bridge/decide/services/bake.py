@@ -10,7 +10,6 @@ from bridge.decide.context import Context
 from bridge.decide.services.progress import Progress
 from bridge.decide.services.trials import trial_of
 from bridge.decide.services.workers import (
-    may_be_stopped_as_unhealthy,
     proving_time,
     shortest_regular_run,
 )
@@ -91,8 +90,7 @@ def _length(
         cause = f"its health check may need {service.unhealthy_after:g} s to stop a task"
 
     usual = progress.runs.usual
-    counts_runs = usual <= settings.timeout and not may_be_stopped_as_unhealthy(service)
-    if counts_runs and shortest_regular_run(usual) > seconds:
+    if usual <= settings.timeout and shortest_regular_run(usual) > seconds:
         seconds = shortest_regular_run(usual)  # long enough to see a worker exit too soon
         cause = f"it counts as a worker whose runs take {usual:g} s"
     return seconds, cause

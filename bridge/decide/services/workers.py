@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from math import inf
+from math import ceil, inf
 
 from bridge.decide.context import Context
 from bridge.model.configuration.desired import ServiceKind
@@ -19,6 +19,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
 from bridge.model.swarm.task_history import EXITS, FAILURES, RECOVERED, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 
 SHORTEST_RUN = 5.0
 """Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
@@ -37,6 +38,12 @@ TIMER_DELAY = 10.0
 
 _OUTLASTING = 2
 """The multiple of the longest known run after which a run is not expected to end any more."""
+
+_CLEARLY_LONGER = 1.25
+"""The multiple of a service's runs by which an earlier uptime shows that they are new."""
+
+_SAME_INCIDENT = 3600.0
+"""Seconds after a rollout in which new exits of any service are put down to it."""
 
 _ENOUGH_RUNS = 3
 """The number of runs that outweigh a shorter one on an earlier version."""
@@ -139,11 +146,6 @@ def _is_plainly_a_worker(service: Service, runs_by_slot: Sequence[Sequence[Run]]
     return any(sum(run.seconds >= SHORTEST_RUN for run in runs) > 1 for runs in runs_by_slot)
 
 
-def may_be_stopped_as_unhealthy(service: Service) -> bool:
-    """Return whether an outage may be why a service has runs, so that they lengthen no bake."""
-    return service.serves and service.declared != ServiceKind.WORKER
-
-
 def _is_timer(service: Service) -> bool:
     return _has_timer_delay(service) and not service.serves
 
@@ -171,9 +173,10 @@ def proving_time(
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
-    if not service.desired_tasks or may_be_stopped_as_unhealthy(service):
+    if not service.desired_tasks:
         return 0.0
-    if not _is_worker(service, swarm.latest_record(service), history.runs_by_slot()):
+    record = swarm.latest_record(service)
+    if not _is_worker(service, record, history.runs_by_slot()):
         return 0.0
     tasks = [task for task in history.tasks if version_ids <= task.secret_ids]
     if any(task.id in runs.regular for task in tasks):
@@ -182,6 +185,8 @@ def proving_time(
         return inf  # its first run on them has yet to begin
 
     longest = longest_run(service, swarm)
+    if record and service.serves and service.declared is None:
+        longest = record.run  # a longer one may be a server's, which an outage has ended
     if not _has_timer_delay(service):
         # One that is always up, and exits only now and then, is as good as a server.
         return _OUTLASTING * longest if longest <= timeout else 0.0
@@ -289,7 +294,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    if not recorded and _was_stopped_by_an_outage(history, up_for):
+    if not recorded and _is_a_failing_server(history, record, up_for, context.now):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -309,20 +314,35 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     return 0.0
 
 
-def _was_stopped_by_an_outage(history: TaskHistory, up_for: float) -> bool:
-    """Return whether the runs are those of a server: one long one, and then only short ones."""
+def _is_a_failing_server(
+    history: TaskHistory, record: RollRecord | None, up_for: float, now: float
+) -> bool:
+    """Return whether a service stayed up before, and has runs only through some failure."""
     service = history.service
-    slots = [runs for runs in history.runs_by_slot() if runs]
+    slots = [sorted(run.seconds for run in runs) for runs in history.runs_by_slot() if runs]
     if service.declared is not None or not slots:
         return False
-    for runs in slots:
-        *others, longest = sorted(run.seconds for run in runs)
-        if longest <= max(RECOVERED, _OUTLASTING * max(others, default=0.0)):
-            return False
-        # Without a sign in the spec, it may be a worker whose runs vary with its load.
-        if not (service.serves or (others and up_for > LATELY)):
-            return False
-    return True
+    # The longest run of a slot may be the uptime that the first failure has ended.
+    repeated = max((seconds for runs in slots for seconds in runs[:-1]), default=0.0)
+    uptime = record.uptime if record else 0
+    outlasted_them = uptime > max(RECOVERED, _CLEARLY_LONGER * repeated)
+    one_is_long = max(runs[-1] for runs in slots) > max(RECOVERED, _OUTLASTING * repeated)
+    if service.serves:
+        return outlasted_them or one_is_long
+
+    # Without a sign in the spec, it may be a worker whose runs vary with its load.
+    if not repeated:
+        return False
+    began_with_rollout = record is not None and now - moment(record.at) < _SAME_INCIDENT
+    return (outlasted_them and began_with_rollout) or (one_is_long and up_for > LATELY)
+
+
+def known_uptime(service: Service, context: Context) -> int:
+    """Return the most seconds that a task is known to have stayed up, for a new rollout record."""
+    history, record = context.swarm.history_of(service), context.swarm.latest_record(service)
+    lives = [run.seconds for runs in history.runs_by_slot() for run in runs]
+    lives += [context.now - task.seen for task in history.tasks if task.running and task.created]
+    return max(record.uptime if record else 0, ceil(max(lives, default=0.0)))
 
 
 def _measured_run(service: Service, runs: Sequence[Run], recorded: float, up_for: float) -> float:

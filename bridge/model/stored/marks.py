@@ -62,6 +62,8 @@ class RollRecord:
         job: Release 0.2.0's guess that the service is a job. It is kept, and decides nothing.
         longest_run: The longest run that is known of a worker, in seconds; 0 if none is.
         scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
+        uptime: The most seconds that a task of a server is known to have stayed up before this
+            rollout; 0 for a worker, and in the records of releases up to 0.5.0.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -80,6 +82,7 @@ class RollRecord:
     job: bool = False
     longest_run: float = 0.0
     scaled_from: int = 0
+    uptime: int = 0
 
     @property
     def is_closed(self) -> bool:
@@ -93,7 +96,12 @@ class RollRecord:
 
     def write(self) -> str:
         """Return the label's value."""
-        numbers = {"run": self.run, "longest": self.longest_run, "scaled": self.scaled_from}
+        numbers = {
+            "run": self.run,
+            "longest": self.longest_run,
+            "scaled": self.scaled_from,
+            "up": self.uptime,
+        }
         if self.is_closed:
             details = {"repairs": self.repairs, "skipped": self.skipped, **numbers, "job": self.job}
             return json.dumps(
@@ -141,6 +149,7 @@ class RollRecord:
                 job=bool(raw.get("job")),
                 longest_run=float(raw.get("longest", 0.0)),
                 scaled_from=int(raw.get("scaled", 0)),
+                uptime=int(raw.get("up", 0)),
             )
             _ = record.before_ids  # raises if a reference is malformed
         except NOT_UNDERSTOOD:

@@ -77,7 +77,7 @@ class Expected(Enum):
             return cls.EXITS
         if service.serves:
             return cls.SERVER_BY_SPEC
-        return cls.SERVER_BY_GUESS if record else cls.EXITS
+        return cls.SERVER_BY_GUESS if record and record.uptime else cls.EXITS
 
     def outcome_of_exit(self, task: Task) -> TaskOutcome:
         """Return the outcome of a task that exited with 0."""

@@ -48,13 +48,14 @@ def test_each_task_has_one_outcome(how, outcome):
     assert outcome_of(ended(1, **how)) == outcome
 
 
-STAYED_UP = RollRecord(before=(), index=1, at="")
+STAYED_UP = RollRecord(before=(), index=1, at="", uptime=3600)
 HAD_RUNS = replace(STAYED_UP, run=5.0)
 KINDS = {
     "unknown": (API, None),
     "server": (replace(API, declared=ServiceKind.SERVER), HAD_RUNS),
     "checked": (replace(API, serves=True), None),
     "guessed": (API, STAYED_UP),
+    "rolled by 0.5.0": (API, replace(STAYED_UP, uptime=0)),
     "worker": (replace(API, declared=ServiceKind.WORKER, serves=True), STAYED_UP),
     "checked worker": (replace(API, serves=True), HAD_RUNS),
 }
@@ -95,6 +96,7 @@ HISTORIES = {
     "a server's long run": ("server", AFTER_AN_HOUR, True, True, True),
     "a long run with a check": ("checked", AFTER_AN_HOUR, False, False, False),
     "runs of a worker": ("worker", STOPS, False, False, False),
+    "runs across an upgrade": ("rolled by 0.5.0", STOPS, False, False, False),
     "runs as before": ("checked worker", STOPS, False, False, False),
     "runs before any rollout": ("unknown", STOPS, False, False, False),
 }

@@ -183,3 +183,11 @@ def test_a_rollback_that_swarm_undoes_stops_no_task_once_the_database_is_back(se
     (task,) = scene.running(scene.api)
     scene.until(lambda: scene.version(2).good, 150)
     assert scene.running(scene.api) == [task]
+
+
+def test_a_verdict_of_an_earlier_release_starts_no_try_when_the_former_version_fails():
+    scene = in_an_outage(seconds=2)
+    scene.until(lambda: blame(scene) == By.FAILURE, 10)
+    mark_as_an_earlier_release(scene)
+    scene.seconds_pass(60)
+    assert len(tries(scene)) == 1

@@ -6,7 +6,7 @@ from bridge.model.configuration.desired import ServiceKind
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import read_restarts
 from bridge.model.text.times import timestamp
-from tests.support.fakes import Failing
+from tests.support.fakes import FLAWED, Failing
 from tests.support.one_service import OneService
 
 CHECK_IN_SPEC = {"failing": Failing.HEALTH_STOP}
@@ -105,6 +105,34 @@ def test_a_worker_with_a_health_check_rotates_without_a_kind():
     scene.seconds_pass(100)
     rotate(scene)
     scene.until(lambda: scene.version(1).unused, 60)
+
+
+@pytest.mark.parametrize("server", [CHECK_IN_SPEC, {}])
+def test_stops_on_one_bad_value_do_not_excuse_those_on_the_next(server):
+    scene = OneService(bake=5.0, **server)
+    rotate(scene, stopped_after=12)
+    scene.seconds_pass(100)
+    scene.vault.write("db", "db3")
+    scene.seconds_pass(60)
+    assert scene.status()[0]
+    assert not scene.version(2).unused
+
+
+def test_a_worker_that_was_taken_for_a_server_rotates_at_its_next_try():
+    scene = OneService(**CHECK_IN_SPEC, timeout=130.0)
+    scene.swarm.workers["api"] = 115
+    rotate(scene)
+    scene.until(lambda: scene.version(2).good, 420)
+
+
+def test_a_worker_with_a_health_check_is_judged_by_the_end_of_its_run():
+    scene = OneService(**CHECK_IN_SPEC, bake=5.0)
+    scene.swarm.workers["api"] = 20
+    scene.seconds_pass(130)
+    scene.swarm.fail_by(Failing.CRASH)
+    scene.vault.write("db", FLAWED)
+    scene.until(lambda: scene.version(2).quarantined, 40)
+    assert not scene.version(1).declared_unused
 
 
 def crash(scene, *, then):
