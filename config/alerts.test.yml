@@ -23,9 +23,34 @@ tests:
         service: api
       exp_annotations:
         summary: api failed on the new version of db
-        description: The version is set aside, and the service is rolled back.
+        description: The version is set aside, or the service has not stayed up since the bridge updated it.
         runbook_url: docs/how-to/runbook.md#vaultbridgerollfailed
   - eval_time: 6m
+    alertname: VaultBridgeRollFailed
+    exp_alerts: []
+# api fails on its rollback too, and a scrape is missed. The outage of web is not the bridge's.
+- interval: 1m
+  input_series:
+  - series: vault_bridge_service_state{job="bridge",secret="db",service="api",state="Degraded",reason="RollFailed"}
+    values: 1x1 stale
+  - series: vault_bridge_service_down_after_update{job="bridge",secret="db",service="api"}
+    values: 1x9 stale 1x9 stale
+  - series: vault_bridge_service_state{job="bridge",secret="db",service="web",state="Degraded",reason="ServiceUnhealthy"}
+    values: 1x30
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: VaultBridgeRollFailed
+    exp_alerts:
+    - exp_labels:
+        severity: critical
+        job: bridge
+        secret: db
+        service: api
+      exp_annotations:
+        summary: api failed on the new version of db
+        description: The version is set aside, or the service has not stayed up since the bridge updated it.
+        runbook_url: docs/how-to/runbook.md#vaultbridgerollfailed
+  - eval_time: 23m
     alertname: VaultBridgeRollFailed
     exp_alerts: []
 - interval: 1m

@@ -7,11 +7,14 @@ groups:
     rules:
       # --- rotations ------------------------------------------------------------------------------
       - alert: VaultBridgeRollFailed
-        expr: max by (job, secret, service) (vault_bridge_service_state{reason="RollFailed"}) > 0
+        # The range spans a change of leader, and a task that is up between two crashes.
+        expr: >-
+          max by (job, secret, service) (vault_bridge_service_state{reason="RollFailed"}
+          or max_over_time(vault_bridge_service_down_after_update[2m])) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} failed on the new version of {{ $labels.secret }}"
-          description: The version is set aside, and the service is rolled back.
+          description: The version is set aside, or the service has not stayed up since the bridge updated it.
           runbook_url: docs/how-to/runbook.md#vaultbridgerollfailed
       - alert: VaultBridgeGenerationsFailed
         expr: max by (job, secret) (vault_bridge_holds{reason="GenerationsFailed"}) > 0

@@ -11,6 +11,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.jobs import count_before_scaling
 from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
+from bridge.decide.rollout.outages import was_up_at, was_up_mark
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits
 from bridge.decide.services.unstarted import Hindrance
@@ -23,7 +24,7 @@ from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import moment, timestamp
-from bridge.model.versions.labels import BLOCKED, ROLL
+from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
 
 REASONS = {
     By.FAILURE: Reason.ROLL_FAILED,
@@ -44,7 +45,7 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
         record = _new_record(rollout, binding, version, run)
-        put = {ROLL + service.id: record.write()}
+        put = {ROLL + service.id: record.write(), **was_up_mark(rollout, binding)}
         if latest and is_retry_of_block(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
@@ -211,6 +212,8 @@ def close(rollout: ServiceRollout, change: SecretChange) -> None:
         drop |= {aside_label(service.id)}
     if service.id in version.blocks:
         drop |= {BLOCKED + service.id}
+    if was_up_at(version, service.id):
+        drop |= {WAS_UP + service.id}
     rollout.notes.append(Annotate.on(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop))
 
 

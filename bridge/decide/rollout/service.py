@@ -34,6 +34,7 @@ class ServiceRollout:
         service, observed, context: The inputs. ``assess`` sets them, and they never change.
         bindings: The service's secrets, by name. Also an input.
         status: Written by ``assess``. Its phase is ``UNKNOWN`` until that returns.
+            ``follow_outage`` adds ``down_after`` at the end.
         updating: Whether the engine is running an update, the bridge's or not, that should finish
             by itself. Written by ``assess``.
         reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have

@@ -17,6 +17,7 @@ from bridge.decide.rollout.bindings import (
 from bridge.decide.rollout.conditions import report_crash_loop, report_still_down
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
+from bridge.decide.rollout.outages import follow_outage
 from bridge.decide.rollout.proof import partly_proved_version
 from bridge.decide.rollout.restarts import restart_marks
 from bridge.decide.rollout.scheduler import schedule
@@ -85,6 +86,7 @@ def move_services(
     for rollout in rollouts:
         report_crash_loop(rollout)
         report_still_down(rollout)
+        follow_outage(rollout)
     general = Decision(holds=tuple(_missing_service_holds(context))) + answer_fields(
         fields, users, context.swarm
     )

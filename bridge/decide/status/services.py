@@ -8,9 +8,10 @@ from bridge.decide.lost_tasks import reason_and_message
 from bridge.decide.plain_messages import with_plain_message
 from bridge.decide.rollout.records import changed_at
 from bridge.decide.status.subject import User
-from bridge.model.cycle.conditions import ServiceCondition
-from bridge.model.cycle.findings import leading, outranked
+from bridge.model.cycle.conditions import ServiceCondition, ServiceFailure
+from bridge.model.cycle.findings import StatusFinding, leading, outranked
 from bridge.model.cycle.rollout import RolloutStatus
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -48,7 +49,22 @@ def service_condition(
         error=shown.error,
         steps=shown.steps,
         outranked=tuple(map(with_plain_message, outranked(user.findings, shown))),
+        hidden_failure=_hidden_failure(user, shown, status),
     )
+
+
+def _hidden_failure(
+    user: User, shown: StatusFinding, status: RolloutStatus | None
+) -> ServiceFailure | None:
+    """Return how a service fails, although its status shows the update that may repair it."""
+    if shown.state == State.DEGRADED:
+        return None
+    if status and shown.secret in status.failures:
+        return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
+    for finding in outranked(user.findings, shown):
+        if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
+            return ServiceFailure(finding.reason, in_plain_words(finding.message))
+    return None
 
 
 def task_counts(

@@ -16,7 +16,7 @@ from bridge.model.stored.alias import Alias, write_others
 from bridge.model.stored.copies import Copy, latest_copies, write_copy
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.labels import BLOCKED, COPY, DEPLOY, OTHERS, PREFIX, RESTARTS, ROLL
+from bridge.model.versions.labels import BLOCKED, COPY, DEPLOY, OTHERS, PREFIX, RESTARTS, ROLL, WAS_UP
 
 KEPT = (COPY, OTHERS)
 """The prefixes of the labels that a Docker secret keeps for others."""
@@ -148,7 +148,7 @@ def kept_labels(labels: Mapping[str, str]) -> dict[str, str]:
 def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
     # The records of rollouts change often. A spec protects them, unless it names only a part.
     keeps_records = version.parts and not version.good
-    skipped = KEPT if keeps_records else (*KEPT, ROLL, BLOCKED, DEPLOY, RESTARTS)
+    skipped = KEPT if keeps_records else (*KEPT, ROLL, BLOCKED, DEPLOY, RESTARTS, WAS_UP)
     return {
         label: text
         for label, text in labels.items()

@@ -56,6 +56,14 @@ class Hold:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class ServiceFailure:
+    """A failure of a service, or of a version on it."""
+
+    reason: Reason
+    message: str
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceCondition:
     """The state of one service with regard to one secret.
@@ -72,6 +80,7 @@ class ServiceCondition:
         error: The cause of a failure alone, once the service is back on its former version.
         steps: The next steps, where the usual ones for the reason do not fit.
         outranked: The other findings on the service, in the order of ``Rank``.
+        hidden_failure: How the service fails, if its state shows an update or a hold instead.
     """
 
     name: str
@@ -87,6 +96,14 @@ class ServiceCondition:
     error: str = ""
     steps: Steps = ()
     outranked: tuple[StatusFinding, ...] = ()
+    hidden_failure: ServiceFailure | None = None
+
+    @property
+    def failure(self) -> ServiceFailure | None:
+        """The service's failure, whichever finding leads. Outputs ask this, and not ``state``."""
+        if self.state == State.DEGRADED:
+            return ServiceFailure(self.reason, self.message)
+        return self.hidden_failure
 
     @property
     def message_with_name(self) -> str:
@@ -110,6 +127,8 @@ class ServiceCondition:
         """The state for people: a service that has the right version may be unhealthy."""
         if (self.state, self.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
             return "Unhealthy"
+        if self.hidden_failure:
+            return f"{self.state}, failing"
         return self.state
 
 
@@ -252,6 +271,11 @@ class Condition:
     def innermost(self) -> Reason:
         """The reason from which the next step follows."""
         return self.cause or self.reason
+
+    @property
+    def failing_services(self) -> tuple[str, ...]:
+        """The names of the services that have a ``failure``."""
+        return tuple(service.name for service in self.services if service.failure)
 
     @property
     def has_successor(self) -> bool:

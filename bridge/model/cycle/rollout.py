@@ -83,6 +83,7 @@ class RolloutStatus:
         in_flight: Whether it counts towards ``max_in_flight`` (I7).
         baked_at: When its current tasks will have baked; None unless they have converged.
         resting: The number of slots in which a worker is between two regular runs.
+        down_after: The secrets with whose update its present outage began.
     """
 
     phase: Phase
@@ -93,3 +94,4 @@ class RolloutStatus:
     in_flight: bool = False
     baked_at: float | None = None
     resting: int = 0
+    down_after: tuple[str, ...] = ()

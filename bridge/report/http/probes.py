@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Family, Reason, State
+from bridge.model.reasons import NOBODY_AWAITED, VAULT_AWAY, Family, Reason
 from bridge.model.reporting.vitals import is_first_look, judge, words_of_vault
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import Answer, Known
@@ -134,7 +134,7 @@ def _notes(report: CycleReport | None) -> Iterator[str]:
 def failures(report: CycleReport) -> Iterator[str]:
     """Yield each problem that needs an operator once, without values or lease ids.
 
-    That is everything ``Held`` or ``Degraded``, except holds that an operator requested, services
+    That is every hold and every failure, except holds that an operator requested, services
     that are not deployed yet, and an unavailable Vault.
     """
     if report.plan is None:
@@ -142,8 +142,8 @@ def failures(report: CycleReport) -> Iterator[str]:
     messages: dict[tuple[str, str, Reason], str] = {}
     for condition in report.plan.conditions:
         for service in condition.services:
-            if service.state == State.DEGRADED:
-                messages[condition.name, service.name, service.reason] = service.message
+            if failure := service.failure:
+                messages[condition.name, service.name, failure.reason] = failure.message
     for hold in report.plan.holds:
         if not hold.waits and hold.reason not in NO_FAILURE:
             messages.setdefault((hold.secret, hold.service, hold.reason), hold.message)

@@ -143,6 +143,19 @@ SERVICE_STATE = _leader_metric(
     "state",
     "reason",
 )
+SERVICE_FAILING = _leader_metric(
+    "service_failing",
+    "1 for each service that fails, or on which a version has failed, whatever its state.",
+    "secret",
+    "service",
+)
+DOWN_AFTER_UPDATE = _leader_metric(
+    "service_down_after_update",
+    "1 for each service that was up before the bridge updated it for this secret, and has not"
+    " stayed up since, on any version.",
+    "secret",
+    "service",
+)
 ROLLOUT_PHASE = _leader_metric(
     "rollout_phase", "1 for the phase of each service's rollout.", "service", "phase"
 )

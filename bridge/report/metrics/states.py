@@ -10,6 +10,7 @@ from prometheus_client.core import GaugeMetricFamily
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport
+from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import NOT_CONFIGURED, State
 from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import words_of_vault
@@ -75,6 +76,7 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
         ),
     )
     yield gauge(names.ROLLOUT_PHASE, *(((name, r.phase), 1) for name, r in plan.rollouts.items()))
+    yield from _failure_gauges(conditions, plan.rollouts)
     held = Counter((hold.secret, str(hold.reason)) for hold in plan.holds)
     yield gauge(names.HOLDS, *held.items())
     yield from _version_gauges(conditions)
@@ -83,6 +85,15 @@ def states(bridge_state: Known, report: CycleReport, lags: Lags) -> Iterator[Gau
     )
     yield from _lease_gauges(conditions)
     yield _unchecked_gauge(bridge_state, conditions)
+
+
+def _failure_gauges(
+    conditions: tuple[Condition, ...], rollouts: Mapping[str, RolloutStatus]
+) -> Iterator[GaugeMetricFamily]:
+    failing = ((c.name, service) for c in conditions for service in c.failing_services)
+    yield gauge(names.SERVICE_FAILING, *((labels, 1) for labels in failing))
+    down = ((secret, service) for service, r in rollouts.items() for secret in r.down_after)
+    yield gauge(names.DOWN_AFTER_UPDATE, *((labels, 1) for labels in down))
 
 
 def _unchecked_gauge(bridge_state: Known, conditions: tuple[Condition, ...]) -> GaugeMetricFamily:

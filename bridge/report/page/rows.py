@@ -100,7 +100,7 @@ def row_of(condition: Condition, scene: Scene) -> Row:
         overdue=condition.overdue,
         lease=_lease_bar(condition, scene),
         quiet=standing == Standing.CURRENT or _is_shown_in_banner(condition, scene),
-        moved=_rollout_progress(condition, scene) if standing == Standing.MOVES else None,
+        moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
         services=_worst_first(condition.services),
         setback=_setback(condition, scene),
     )
@@ -128,9 +128,8 @@ def details_of(condition: Condition, scene: Scene) -> Details:
     rotations = rotations_of(versions, scene.world.vault.paths, scene.world.swarm.live_ids)
     secret = scene.secrets.get(name)
     source = secret.source if secret else versions[0].identity.source if versions else None
-    standing = _standing(condition, scene)
     return Details(
-        remedy="" if standing == Standing.MOVES else next_step(condition),
+        remedy="" if condition.state == State.ROLLING else next_step(condition),
         services=tuple(
             _service_details(condition, service, scene)
             for service in _worst_first(condition.services)
@@ -147,6 +146,8 @@ def details_of(condition: Condition, scene: Scene) -> Details:
 
 
 def _standing(condition: Condition, scene: Scene) -> Standing:
+    if condition.failing_services:
+        return Standing.NEEDS
     if condition.state == State.ROLLING:
         return Standing.MOVES
     if condition.state == State.SYNCED:

@@ -54,8 +54,10 @@ _RANKS = {look: rank for rank, look in enumerate(Look)}
 
 def service_look(service: ServiceCondition) -> Look:
     """Return the symbol of a service. An unhealthy one gets no tick, whatever its version."""
-    # The released class `Dot` has no reason.
+    # The released class `Dot` has no reason and no failure.
     if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
+        return Look.DEGRADED
+    if getattr(service, "failure", None):
         return Look.DEGRADED
     return Look(service.state.lower())
 

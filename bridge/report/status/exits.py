@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bridge.errors import Exit
 from bridge.model.cycle.changes import Forecast
-from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
 
@@ -21,26 +21,15 @@ def exit_code(plan: Plan | Forecast) -> Exit:
 
 
 def _failures(plan: Plan) -> Iterator[Reason]:
-    """Yield why services fail; one whose rollback is due is only ``Rolling`` by its state."""
+    """Yield why services fail."""
     for condition in plan.conditions:
         if condition.lost:
             yield Reason.CREDENTIAL_ENDED  # logins fail until the replacement has arrived
         if condition.state == State.DEGRADED:
             yield condition.reason  # its service may have been removed
         for service in condition.services:
-            rollout = plan.rollouts.get(service.name)
-            if service.state == State.DEGRADED:
-                yield service.reason
-            elif rollout and condition.name in rollout.failures:
-                yield rollout.failures[condition.name]
-            elif _is_still_down(service):
-                yield Reason.SERVICE_UNHEALTHY
-
-
-def _is_still_down(service: ServiceCondition) -> bool:
-    """Return whether a service fails, although its status shows the update that may repair it."""
-    failures = (finding for finding in service.outranked if finding.state == State.DEGRADED)
-    return any(finding.reason == Reason.SERVICE_UNHEALTHY for finding in failures)
+            if service.failure:
+                yield service.failure.reason
 
 
 def _highest_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:

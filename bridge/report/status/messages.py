@@ -45,7 +45,7 @@ class _Message:
         """Whether a next step belongs to the message."""
         if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
-        if self.state == State.ROLLING:
+        if State.ROLLING in (self.state, self.secret.state):
             return self.secret.cause == Reason.STALE_DEPLOY
         if self.state == State.SYNCED:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
@@ -172,3 +172,6 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     for cause, alike in grouped(((s.message, s.reason, s.state), s) for s in reported).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
+    hidden = ((s.hidden_failure, s.name) for s in condition.services if s.hidden_failure)
+    for failure, names in grouped(hidden).items():
+        yield _Message(condition, names, failure.message, failure.reason, State.DEGRADED)

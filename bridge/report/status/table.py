@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
 from typing import Any
 
 from rich.console import Console
@@ -21,7 +22,7 @@ from bridge.report.next_step import (
 )
 from bridge.report.status.messages import overview_lines
 from bridge.report.status.messages import words_of as words_of  # noqa: PLC0414 - released here
-from bridge.report.terminal.rows import HELD, OF_STATE, few, print_table, print_words
+from bridge.report.terminal.rows import FAILED, HELD, OF_STATE, few, print_table, print_words
 
 
 def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
@@ -38,6 +39,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
                 "created": _time(condition.created),
+                "failing": list(condition.failing_services),
                 "cause": condition.innermost,
                 "to_do": _to_do(condition),
                 "unchecked": condition.unchecked,
@@ -57,6 +59,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                         "changed": _time(service.changed),
                         "asked_by": service.asked_by,
                         "phase": service.phase,
+                        "failure": asdict(service.failure) if service.failure else None,
                     }
                     for service in condition.services
                 ],
@@ -321,7 +324,7 @@ def _state(state: State) -> Text:
 def state_of(service: ServiceCondition) -> Text:
     """Return a service's state as a cell of a table."""
     if service.shown_state != service.state:
-        return Text(service.shown_state, style=HELD)
+        return Text(service.shown_state, style=FAILED if service.failure else HELD)
     return _state(service.state)
 
 

@@ -78,6 +78,7 @@ class SecretStatus:
             ``created_time`` of the last write to ``rotate_on`` that it answers. None from an older
             bridge.
         lost: Whether a service has a credential that no longer works.
+        failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
         unchecked: Why ``precheck`` does not watch the credential in use, see ``Unchecked``.
         next_step: The first step of ``to_do`` in a few words; None from an older bridge.
@@ -114,6 +115,7 @@ class SecretStatus:
     replaced: int | None = None
     answers: tuple[Version, ...] | None = None
     lost: bool = False
+    failing: tuple[str, ...] = ()
     unrevoked: tuple[int, ...] = ()
     unchecked: str | None = None
     next_step: str | None = None

@@ -117,6 +117,8 @@ def _state(status: SecretStatus) -> tuple[str, str]:
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.state in (State.SYNCED, State.ROLLING) and status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
+    if status.state in (State.SYNCED, State.ROLLING) and status.failing:
+        return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
     state = State.HELD if status.rollout == "held" else State.ROLLING

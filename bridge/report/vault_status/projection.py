@@ -445,6 +445,7 @@ class _Secret:
             replaced=replaced_number(reached, self.versions),
             answers=tuple(self._answers(complete, current)),
             lost=condition.lost,
+            failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
         )
@@ -461,6 +462,7 @@ class _Secret:
         summary = wording.summary(
             status, failure, reason, in_use, has_current=has_current, is_issuing=is_issuing
         )
+        summary += wording.hidden_failures(condition)
         summary += (
             wording.overdue(status) + wording.still_valid(status) + wording.warnings(condition)
         )

@@ -114,6 +114,14 @@ def _problem(status: SecretStatus, reason: Reason) -> str:
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
 
 
+def hidden_failures(condition: Condition) -> str:
+    """Return a summary's suffix on the services that fail while their state says otherwise."""
+    names = [service.name for service in condition.services if service.hidden_failure]
+    if not names:
+        return ""
+    return f"; {few(names)} {'are' if names[1:] else 'is'} failing"
+
+
 def warnings(condition: Condition) -> str:
     """Return a summary's suffix on credentials that are not revoked, or not checked."""
     text = ""
