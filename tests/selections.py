@@ -43,6 +43,7 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/reuse/test_planner.py",
         "decide/rollout/test_chosen.py",
         "decide/rollout/test_recovery.py",
+        "decide/rollout/test_failed_release.py",
         "decide/rollout/test_outages.py",
         "decide/rollout/test_repairs.py",
         "decide/services/test_health_stops.py",

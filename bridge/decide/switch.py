@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context, backoff_of, trying_again
 from bridge.decide.decision import NOTHING, Decision, one_by_one, total
+from bridge.decide.rollout.failed_release import failed_release_of
 from bridge.decide.rollout.outlook import Outlook, outlook_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.step import Services
@@ -28,6 +29,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import By
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.releases import failed_release
 from bridge.model.swarm.service import MOVING, PAUSED, Kind, Service
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
@@ -231,7 +233,17 @@ class _Switch:
             overdue = [service for service in busy if self._is_overdue(service)]
             message = f"Swarm may roll the update of {_names(overdue or busy)} back to it"
             return self._hold(message, waits=not overdue)
+        if self._aliases.urgent or self._held_version_expires():
+            return None
+        if failed := list(filter(self._has_failed_release, self._previous_spec_users())):
+            message = f"the rollback of the failed release of {_names(failed)} needs it"
+            return self._hold(message, waits=False)
         return None
+
+    def _has_failed_release(self, service: Service) -> bool:
+        if rollout := self._rollouts.get(service.id):
+            return failed_release_of(rollout) is not None
+        return failed_release(service, self._swarm, self._context.now) is not None
 
     def _in_a_task(self) -> Hold | None:
         """Keep an adopted secret for its tasks: no version is left to stand for its value."""

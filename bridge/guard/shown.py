@@ -12,8 +12,8 @@ from typing import Any
 from bridge.model.stored.alias import labels_of_others
 from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
-from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of
 from bridge.model.swarm.health_check import TIMINGS
+from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of, release_of
 from bridge.model.swarm.service import CRONJOB, STACK
 from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text
@@ -56,6 +56,11 @@ def _has_test(test: list[str]) -> list[str]:
     return test[:1] if test[:1] in ([], ["NONE"]) else ["CMD"]
 
 
+def _task_spec(spec: Json) -> Json:
+    """Show a task's secrets, and a fingerprint that tells one release from another."""
+    return {**only(spec, _REFERENCES), FRAME: release_of(spec)}
+
+
 _OBJECT = _whole("ID", "Version", "CreatedAt", "UpdatedAt")
 _REFERENCES = {"ContainerSpec": _whole("Secrets")}
 
@@ -71,7 +76,7 @@ NODE = _OBJECT | {
 }
 TASK = _OBJECT | {
     **_whole("ServiceID", "NodeID", "Slot", "DesiredState"),
-    "Spec": _REFERENCES,
+    "Spec": _task_spec,
     "Status": {
         **_whole("State", "Timestamp"),
         "Err": mask_engine_text,

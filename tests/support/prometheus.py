@@ -37,6 +37,7 @@ class Prometheus:
         rules = yaml.safe_load(ALERTS.read_text())
         for rule in (rule for group in rules["groups"] for rule in group["rules"]):
             rule.pop("for", None)
+            rule["expr"] = rule["expr"].replace("[2m]", "[2s]")  # it scrapes each second
         (folder / "alerts.yml").write_text(yaml.safe_dump(rules))
         job = {
             "job_name": "vault-bridge",

@@ -82,6 +82,8 @@ def _notice(deadline: Deadline, rules: LeaseRules, timeout: float) -> float:
     time_for_rollouts = min(2 * timeout, lifetime.length / 2)
     if deadline.obstacle is None:
         return time_for_rollouts / 2  # the forced rollout may still succeed
+    if deadline.obstacle.reason == Reason.RELEASE_FAILED:
+        time_for_rollouts *= 2  # warn before the forced rollout stops a healthy task
     if lifetime.failure and source.has_lease:
         return lifetime.length * IN_DANGER  # a short outage wakes nobody
     if deadline.obstacle == NO_SUCCESSOR or source.is_renewed_by_vault:

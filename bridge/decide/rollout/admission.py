@@ -16,6 +16,7 @@ from bridge.decide.rollout import recovery
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.damage import Damage, is_crashing
 from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.failed_release import failed_release_hold, failed_release_of
 from bridge.decide.rollout.jobs import job_hold
 from bridge.decide.rollout.placement import no_node_hold, runs_on_current
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
@@ -144,7 +145,7 @@ def _busy(case: _Case, binding: Binding) -> Hold | None:
     """
     service, rollout = binding.service, case.rollout
     if service.update not in MOVING:
-        return None  # not even a paused update holds anything: the next version may be its cure
+        return None  # a paused update is left to ``_release_failed``
     if case.context.swarm.is_unplaced(service):
         return None  # that update waits for a node, and may never finish
     if rollout.cut_short and binding.on_alias:
@@ -177,6 +178,10 @@ def _has_own_update(rollout: ServiceRollout) -> bool:
         change.version.is_rolling_to(service.id) and change.is_intact(service)
         for change in rollout.status.changes
     )
+
+
+def _release_failed(case: _Case, binding: Binding) -> Hold | None:
+    return failed_release_hold(case.rollout, binding)
 
 
 def _failed_elsewhere(case: _Case, binding: Binding) -> Hold | None:
@@ -225,7 +230,7 @@ def _suspected_elsewhere(case: _Case, binding: Binding) -> Hold | None:
 def _can_try(case: _Case, rollout: ServiceRollout, suspect: SecretVersion) -> bool:
     """Return whether a service can be expected to try a suspect alone."""
     binding = rollout.bindings.get(suspect.secret)
-    if binding is None or binding.hold or rollout.reruns:
+    if binding is None or binding.hold or rollout.reruns or failed_release_of(rollout):
         return False  # it will get no update for this secret
     if binding.target.suspect_for(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
@@ -387,6 +392,7 @@ GATES = (
     _no_node,
     _busy,
     _failed_elsewhere,
+    _release_failed,
     _suspected_elsewhere,
     _window_closed,
     _blocked,

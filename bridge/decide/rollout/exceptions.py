@@ -34,6 +34,7 @@ class Gate(Enum):
     SUSPECT_ELSEWHERE = auto()  # another service has yet to try the version alone
     VAULT_DOWN = auto()  # the lease of the wanted credential cannot be looked up
     STUCK_UPDATE = auto()  # somebody else's update has outlasted `rollout.timeout`
+    FAILED_RELEASE = auto()  # somebody's release fails, and tasks of the former one still run
     BLOCKED = auto()  # the backoff after a rollout whose tasks did not start
     BAKE = auto()  # another secret's rollout has yet to prove itself on the service
     TURN = auto()  # another secret is rolled back first, or its failing version is replaced
@@ -89,6 +90,14 @@ EXCEPTIONS: Mapping[Gate, _Row] = {
     Gate.SUSPECT_ELSEWHERE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.VAULT_DOWN: {**_ROLLBACK, **_REPAIRS},
     Gate.STUCK_UPDATE: {**_EXPIRING, **_REPAIRS, **_LOST_FILES},
+    # Even a rollback would stop a healthy task, and start none that works.
+    Gate.FAILED_RELEASE: {
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Need.ENDED: _always,
+        Need.LEAKED: _always,
+    },
     Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
     Gate.BAKE: {
         **_OUTAGE,

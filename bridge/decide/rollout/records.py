@@ -9,6 +9,7 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
+from bridge.decide.rollout.failed_release import failed_release_of
 from bridge.decide.rollout.jobs import count_before_scaling
 from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
 from bridge.decide.rollout.outages import was_up_at, was_up_mark
@@ -45,6 +46,8 @@ def write_ahead(rollout: ServiceRollout) -> Iterator[Annotate]:
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
         record = _new_record(rollout, binding, version, run)
+        if failed_release_of(rollout):
+            record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **was_up_mark(rollout, binding)}
         if latest and is_retry_of_block(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.

@@ -10,6 +10,10 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Family, Reason, State
 
+_OTHER_WITHHOLDING = frozenset(
+    (Reason.DRIFTED, Reason.STATE_LOST, Reason.SWARM_REFUSED, Reason.RELEASE_FAILED)
+)
+
 _LIFTING_STEPS = {
     Reason.WINDOW_CLOSED: Step(
         "let the update pass now", Command("approve", flag="outside-windows")
@@ -62,7 +66,7 @@ def withholds_update(hold: Hold) -> bool:
         return False
     if hold.reason.family in (Family.GATE, Family.WITHDRAWN):
         return True
-    return hold.reason in (Reason.DRIFTED, Reason.STATE_LOST, Reason.SWARM_REFUSED)
+    return hold.reason in _OTHER_WITHHOLDING
 
 
 def _failure(rollout: ServiceRollout) -> str | None:

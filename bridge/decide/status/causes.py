@@ -106,7 +106,7 @@ def _why_no_working_value(subject: Subject, findings: Findings, context: Context
 
 def _why_tasks_fail(subject: Subject) -> Reason | None:
     for user, hold in subject.holds_on_failing():
-        if user.needs_update:
+        if user.needs_update or hold.reason == Reason.RELEASE_FAILED:
             return hold.reason
     return Reason.LEASE_VANISHED if subject.is_locked_out() else None
 

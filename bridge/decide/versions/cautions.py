@@ -15,6 +15,7 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
+from bridge.decide.versions.held_by_release import held_by_release
 from bridge.decide.versions.sealing import sealing_versions
 from bridge.model.advice.spelling import Spelling
 from bridge.model.stored.history import VersionHistory
@@ -76,6 +77,11 @@ def what_is_retried(name: str, versions: Sequence[SecretVersion], swarm: SwarmVi
 
     A failed version is not rolled out again if there is a newer one, such as a correction.
     """
+    if resumed := sorted(service.name for _, service in held_by_release(versions, swarm)):
+        return (
+            f"{name} will be retried. That resumes the unfinished release of {', '.join(resumed)},"
+            " which `docker service rollback` then no longer undoes."
+        )
     if retry_moves_a_service(versions, swarm):
         return f"What failed of {name} will be retried."
     retried = [version for version in versions if _is_retried(version)]
@@ -90,6 +96,8 @@ def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -
     """Return whether a ``retry`` would give some service the newest usable version."""
     if any(sealing_versions(versions, swarm)):
         return True  # it ends the hold of Vault's own service
+    if any(held_by_release(versions, swarm)):
+        return True
     newest = next(filter(_is_usable_after_retry, versions), None)
     return (newest is not None and _is_retried(newest)) or bool(left_by_hand(versions, swarm))
 

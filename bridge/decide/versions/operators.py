@@ -19,6 +19,7 @@ from bridge.decide.versions.commands import (
     left_by_hand,
     lifted,
 )
+from bridge.decide.versions.held_by_release import held_by_release
 from bridge.decide.versions.kept_out import corrected_rollback, rollback_reason, unmirrored_writes
 from bridge.decide.versions.refused_adoptions import refused_by_guard
 from bridge.decide.versions.target import Target
@@ -453,7 +454,17 @@ def _retry(target: Target, request: OperatorRequest, swarm: SwarmView) -> tuple[
         )
         for version, service_ids in left_by_hand(target.mirrors, swarm)
     )
-    return (*_drop_marks(target, why, request), *at_once, *moved)
+    held = {version.id: version for version, _ in held_by_release(target.mirrors, swarm)}
+    resumed = (
+        Annotate.on(
+            version,
+            reason=Reason.WISHED,
+            why="a failed release is resumed with it: an operator wants it",
+            put={ASKED: request.write()},
+        )
+        for version in held.values()
+    )
+    return (*_drop_marks(target, why, request), *at_once, *moved, *resumed)
 
 
 def _release_note(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -36,6 +37,12 @@ def frame_of(spec: Mapping[str, Any]) -> str:
     container = template.get("ContainerSpec") or {}
     template["ContainerSpec"] = {key: container[key] for key in container if key != "Secrets"}
     return _digest(template)
+
+
+def release_of(task_spec: Mapping[str, Any]) -> str:
+    """Return a task's template hash, without the placement, whose change need not replace it."""
+    template = {key: value for key, value in task_spec.items() if key != "Placement"}
+    return sys.intern(frame_of({"TaskTemplate": template}))  # thousands of tasks share a few
 
 
 def setup_of(spec: Mapping[str, Any]) -> str:

@@ -365,6 +365,7 @@ class Task:
         rebooted: Whether it ended because its machine lost power or crashed.
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
+        release: Fingerprint of its copy of the Spec, see ``release_of``.
     """
 
     id: str
@@ -383,6 +384,7 @@ class Task:
     rebooted: bool = False
     exit_code: int = 0
     on_paused_node: bool = False
+    release: str = ""
 
     @property
     def place(self) -> tuple[int, str]:

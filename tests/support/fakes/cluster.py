@@ -23,6 +23,9 @@ FLAWED = "flawed"
 ``FATAL``: at once, with the exit code 255 that the tasks of a rebooted node have too.
 """
 
+BROKEN_IMAGE = "broken"
+"""An image whose tasks fail at once, whatever they hold."""
+
 SLOW_START = 5.0
 """Seconds for which tasks of a slow service are ``starting``."""
 
@@ -251,7 +254,8 @@ class Cluster:
         service = self._store.services.get(task["ServiceID"])
         ill = service is not None and service["Spec"]["Name"] in self.sick and age <= 1
         bad = POISON in held or (FIRST in held and task["Slot"] == 1) or bool(held & self.rejected)
-        return ill or bad or (LATE in held and age >= _LATE_AGE)
+        is_broken = task["Spec"]["ContainerSpec"]["Image"] == BROKEN_IMAGE
+        return ill or is_broken or bad or (LATE in held and age >= _LATE_AGE)
 
     def _completes(self, task: Json) -> bool:
         age = self._clock() - self._since[task["ID"]]

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 
 from bridge.guard import shown
-from bridge.model.swarm.fingerprint import fingerprint, frame_of
+from bridge.model.swarm.fingerprint import fingerprint, frame_of, release_of
 from bridge.model.versions.labels import INSTANCE, LEASE
 from tests.support.builders import generation_secret, leased_world
 
@@ -27,6 +27,13 @@ def test_fingerprints_are_those_of_the_hidden_spec() -> None:
     visible = shown.service({"Spec": spec})["Spec"]
     assert "hidden" not in json.dumps(visible)
     assert (fingerprint(visible), frame_of(visible)) == (fingerprint(spec), frame_of(spec))
+
+
+def test_a_task_shows_the_fingerprint_of_its_hidden_release() -> None:
+    spec = {"ContainerSpec": {"Image": "hidden"}}
+    visible = shown.only({"Spec": spec}, shown.TASK)["Spec"]
+    assert "hidden" not in json.dumps(visible)
+    assert release_of(visible) == release_of(spec) != release_of({"ContainerSpec": {"Image": "i"}})
 
 
 def test_task_errors_do_not_quote_what_a_template_has_read() -> None:

@@ -1,0 +1,28 @@
+"""Finds the versions that `retry` would give to a service in spite of its failed release."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.releases import failed_release
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.view import SwarmView
+
+
+def held_by_release(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[tuple[SecretVersion, Service]]:
+    """Yield each service with a failed release, after the version that it waits for.
+
+    Args:
+        versions: The versions of one secret, newest first.
+    """
+    for current in versions:
+        for service in swarm.services_by_secret.get(current.id, ()):
+            wanted = next((v for v in versions if not v.is_quarantined_for(service.id)), current)
+            if wanted.id == current.id:
+                continue
+            # A command and the leader must agree, so this goes by the swarm's own last write.
+            if failed_release(service, swarm, swarm.history_of(service).changed_at):
+                yield wanted, service

@@ -1,0 +1,110 @@
+"""Recognises a release whose tasks fail, while tasks of the former release still run.
+
+A release is any change of the task template but the bridge's own. Swarm pauses such an update, and
+any write of the service resumes it: that stops another healthy task, and replaces the previous
+spec, which `docker service rollback` needs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import dataclass
+from math import inf
+from operator import attrgetter
+
+from bridge.model.swarm.service import PAUSED, Service, Task
+from bridge.model.swarm.task_history import (
+    FAILURES,
+    RECOVERED,
+    Slot,
+    TaskHistory,
+    TaskOutcome,
+)
+from bridge.model.swarm.view import SwarmView
+
+_BEYOND_MONITOR = 5.0
+"""Seconds by which a task must outlast ``monitor``, within which its predecessor has failed."""
+
+_NO_FAULT = (TaskOutcome.REPLACED, TaskOutcome.LOST)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class FailedRelease:
+    """A release that has not stayed up.
+
+    Attributes:
+        former: The running tasks of earlier releases.
+        has_failures: Whether a task shows a failure. Otherwise only Swarm's pause does.
+        recovered_at: When its tasks will have stayed up after all; infinite unless all are running.
+    """
+
+    former: tuple[Task, ...]
+    has_failures: bool
+    recovered_at: float
+
+
+def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRelease | None:
+    """Return a service's failed release; None if it works, or no former task is left to lose."""
+    history = swarm.history_of(service)
+    newest = _newest_task(history)
+    if newest is None or service.exits:
+        return None
+    own_ids = {t.id for t in history.tasks if _is_same_release(t, newest, swarm.mirror_by_id)}
+    former = tuple(t for t in history.tasks if t.running and not t.lost and t.id not in own_ids)
+    if not former:
+        return None
+
+    recovered_at = now
+    has_failures = False
+    for slot in history.slots:
+        tasks, outcomes = _part_of(slot, own_ids)
+        if not tasks or not (tasks[-1].live or tasks[-1].created >= service.update_started):
+            continue  # the update has not reached the slot, or that was scaled away before
+        if slot.outcomes[slot.tasks.index(tasks[-1])] in _NO_FAULT:
+            continue  # it was stopped from outside, and has no successor
+        has_failed = bool(outcomes) and outcomes[-1] in FAILURES
+        # With a short task history, or with exit code 0, only the pause shows a failure.
+        if has_failed or service.update in PAUSED:
+            has_failures |= has_failed
+            recovered_at = max(recovered_at, _stayed_up_at(tasks[-1], outcomes, service))
+    if recovered_at <= now:
+        return None
+    return FailedRelease(former=former, has_failures=has_failures, recovered_at=recovered_at)
+
+
+def _newest_task(history: TaskHistory) -> Task | None:
+    """Return a task of the present spec, which the engine shows in another form than a task's."""
+    tasks = history.tasks
+    if history.service.update not in PAUSED:
+        # The rollback of a `start-first` update creates no task, and only stops the release's.
+        tasks = (task for task in tasks if not task.ending)
+    return max(tasks, key=attrgetter("created"), default=None)
+
+
+def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bool:
+    if task.release != other.release:
+        return False
+    # Each update by a bridge adds or removes a version. Other secrets are part of the release.
+    changed = task.secret_ids ^ other.secret_ids
+    return not changed or any(secret_id in version_ids for secret_id in changed)
+
+
+def _part_of(slot: Slot, task_ids: Container[str]) -> tuple[list[Task], list[TaskOutcome]]:
+    """Return some tasks of a slot, and the outcomes of those that ended by themselves."""
+    tasks = []
+    outcomes = []
+    for task, outcome in zip(slot.tasks, slot.outcomes, strict=True):
+        if task.id in task_ids:
+            tasks.append(task)
+            if outcome is not None and outcome not in _NO_FAULT:
+                outcomes.append(outcome)
+    return tasks, outcomes
+
+
+def _stayed_up_at(task: Task, outcomes: list[TaskOutcome], service: Service) -> float:
+    if not task.running:
+        return inf
+    seconds = service.monitor + _BEYOND_MONITOR
+    if sum(outcome in FAILURES for outcome in outcomes) > 1:
+        seconds = max(seconds, RECOVERED)
+    return task.seen + seconds
