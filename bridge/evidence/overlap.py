@@ -67,11 +67,29 @@ def _in_use(
     """Yield each record with its time, and with the versions that services have after it."""
     first = _initial_versions(record for _, record in done)
     held: dict[str, set[int]] = {}
+    moved_to: dict[str, int] = {}
     for at, record in done:
         if record.get("act") in _MOVES:
             held |= first.pop(str(record.get("rotation")), {})
         _apply_record(held, record)
-        yield at, record, frozenset[int]().union(*held.values())
+        _follow_others(moved_to, record)
+        yield at, record, frozenset(moved_to.values()).union(*held.values())
+
+
+def _follow_others(moved_to: dict[str, int], record: Record) -> None:
+    """Track the version to which others have moved each service, even before a task has it."""
+    act, service, version = record.get("act"), str(record.get("service")), record.get("version")
+    if act == Event.MOVED_BY_OTHERS or act in _MOVES:
+        moved_to.pop(service, None)
+    if not isinstance(version, int):
+        return
+    if act == Event.MOVED_BY_OTHERS and _task_versions(record) - {version}:
+        moved_to[service] = version
+    elif act == Event.CONVERGED and moved_to.get(service) == version:
+        del moved_to[service]
+    elif act in _OUT_OF_USE:  # a crash may have lost the record of the next update
+        for name in [name for name, number in moved_to.items() if number == version]:
+            del moved_to[name]
 
 
 def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iterator[Step]:
@@ -121,7 +139,8 @@ def _apply_record(held: dict[str, set[int]], record: Record) -> None:
         # During a rollout or rollback the service has both versions.
         held[service] = held.get(service, set()) | {version}
     elif act == Event.CONVERGED and service in held:
-        held[service] = {version}
+        # A rollout that a deploy has cut short is closed while tasks still have other versions.
+        held[service] = {version} | _task_versions(record, service)
     elif act == Event.GOOD:
         # Every service has proved a good version, but a deploy may have sent it back to the alias.
         held.update({name: {version} | _task_versions(record, name) for name in held})

@@ -219,3 +219,16 @@ def test_an_overlap_begins_with_the_deploy_that_a_long_cycle_has_missed(started,
     deployed = replace(service_of("api", "db_v1"), update_started=NOW + started)
     story.observe(_view(deployed, ON_2[1]))
     assert story.window().begin == NOW + begin
+
+
+@pytest.mark.parametrize("end", [("converged", 1, [1]), ("unused", 1, [])])
+def test_a_period_lasts_although_the_deploy_had_no_task_yet(end: tuple[Any, ...]) -> None:
+    """The bridge closes the rollout that the deploy has cut short in the very same cycle."""
+    acts = [("rolling", 2, [1]), ("moved_by_others", 1, [2]), ("converged", 2, [2]), end]
+    common = {"outcome": "done", "service": "api", "former": 1}
+    records = []
+    for second, (act, version, in_tasks) in enumerate(acts):
+        tasks = [{"service": "api", "version": number} for number in in_tasks]
+        at = timestamp(NOW + second)
+        records.append({**common, "at": at, "act": act, "version": version, "tasks": tasks})
+    assert [(period.begin, period.end) for period in windows_of(records)] == [(NOW, NOW + 3)]
