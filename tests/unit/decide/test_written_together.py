@@ -123,6 +123,18 @@ def test_an_unreadable_path_holds_up_no_other(fault):
     assert "cert_v2 key_v1" in paths.specs
 
 
+def test_an_update_does_not_wait_for_a_path_that_is_known_to_hang():
+    paths = Paths(PAIR)
+    paths.hung.add("key")
+    paths.seconds_pass(60)
+    paths.write("cert", "2")
+    paths.process().trigger("kv/cert/value", paths.clock.text)
+    paths.cycle()
+    paths.reads.clear()
+    assert actions_of(paths.cycle(), RollService)
+    assert not paths.reads["key"]
+
+
 def test_a_shared_path_is_not_read_for_each_service():
     services = "abcdefgh"
     paths = Paths({"changed": services, "shared": services})
