@@ -6,6 +6,8 @@ step, and once the faults stop, every service must come to rest on the current v
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from bridge.errors import VaultRefused
@@ -21,6 +23,7 @@ from tests.model.bench import LONGEST_WORK, is_being_updated
 from tests.model.claims import Claims
 from tests.model.machine import BAD, CANARY, NAMES, TIMEOUT
 from tests.model.promises import held_by, ids
+from tests.model.releases import BrokenReleases
 from tests.model.runs import in_batches, run, run_batch
 from tests.model.withdrawals import Withdrawals
 from tests.support.fakes import FIRST, LATE, POISON
@@ -320,6 +323,41 @@ def test_a_few_random_examples(seed: int) -> None:
 @in_batches
 def test_many_random_examples(batch: int) -> None:
     run_batch(Model, batch, examples=1000, steps=40)
+
+
+class Releases(BrokenReleases, Model):
+    """The model in which people also deploy releases that crash."""
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_few_random_examples_with_releases(seed):
+    run(Releases, seed, steps=30)
+
+
+@in_batches
+def test_many_random_examples_with_releases(batch):
+    run_batch(Releases, batch, examples=200, steps=30)
+
+
+def before_a_release():
+    model = Releases()
+    model.begin(("pause",) * 3, (3, 1, 1), in_flight=3, everybody=False, lags=False, keep=2)
+    model.cycles_come_to_rest()
+    return model
+
+
+def test_the_rotation_ends_without_an_operator_once_the_release_is_corrected():
+    model = before_a_release()
+    model.somebodys_broken_release("a", seconds=8, is_corrected=True)
+    model.seconds_pass(30)
+    assert not model.left_behind()
+
+
+def test_the_model_notices_a_release_that_is_resumed():
+    model = before_a_release()
+    without_gate = patch("bridge.decide.rollout.admission.failed_release_hold", return_value=None)
+    with without_gate, pytest.raises(AssertionError, match="is resumed"):
+        model.somebodys_broken_release("a", seconds=8, is_corrected=False)
 
 
 # --- cases that few random examples may miss -----------------------------------------------------

@@ -1,0 +1,67 @@
+"""A rotation does not resume a release that Swarm has paused, and each advised step works."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.processes import eventually
+
+pytestmark = pytest.mark.delivery
+
+SWARMS_DEFAULTS = {"FailureAction": "pause", "Order": "stop-first", "Monitor": 5 * 10**9}
+NEEDS_NEW_VALUE = "grep -q new /run/secrets/pw && exec sleep 9999; false"
+
+
+def release(lab, script):
+    def change(spec):
+        spec["TaskTemplate"]["ContainerSpec"]["Command"] = ["sh", "-c", script]
+        spec["TaskTemplate"]["RestartPolicy"]["Delay"] = 5 * 10**9
+
+    lab.swarm.update_service(lab.name("api"), change)
+
+
+def former_tasks(lab):
+    tasks = lab.swarm.tasks(lab.name("api"))
+    return {task["ID"] for task in tasks if NEEDS_NEW_VALUE not in str(task["Spec"])}
+
+
+@pytest.mark.parametrize(
+    "cure",
+    [
+        "rollback",
+        pytest.param("deploy", marks=pytest.mark.acceptance),
+        pytest.param("retry", marks=pytest.mark.acceptance),
+    ],
+)
+def test_the_rotation_waits_for_the_failed_release(lab, cure):
+    api = lab.name("api")
+    lab.secret("pw", {"api": {"target": "pw"}})
+    lab.vault.write(lab.mount, "pw", password="old")
+    lab.sync()
+    lab.service("api", replicas=3, secrets=[(lab.name("pw_v1"), "pw")], update=SWARMS_DEFAULTS)
+    bridge = lab.start()
+    bridge.wait_for("good", version=1)
+    release(lab, NEEDS_NEW_VALUE)
+    eventually(lambda: lab.swarm.service(api).get("UpdateStatus", {}).get("State") == "paused")
+    before, tasks = lab.swarm.service(api), former_tasks(lab)
+    assert tasks
+
+    lab.vault.write(lab.mount, "pw", password="new")
+
+    eventually(lambda: any(line.get("reason") == "ReleaseFailed" for line in bridge.lines()))
+    status = lab.status(code=3)["pw"]
+    assert status["cause"] == "ReleaseFailed"
+    for command in (f"service logs {api}", f"service rollback {api}", "vault-bridge retry"):
+        assert command in status["to_do"]
+    assert lab.swarm.service(api)["PreviousSpec"] == before["PreviousSpec"]
+    assert former_tasks(lab) == tasks
+
+    if cure == "rollback":
+        lab.swarm.roll_back(api)
+    elif cure == "deploy":
+        release(lab, "exec sleep 9999")
+    else:
+        lab.cli("retry", lab.name("pw"))
+    bridge.wait_for("rolling", version=2)
+    bridge.wait_for("converged", version=2)
+    assert lab.swarm.read(api, "pw") == ["new"] * 3
