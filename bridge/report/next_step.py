@@ -43,12 +43,23 @@ def without_lease_ids(condition: Condition) -> Condition:
 
 def affected_services(condition: Condition) -> list[str]:
     """Return the names of the services that the innermost cause applies to."""
-    return [s.name for s in condition.services if s.reason == condition.innermost]
+    return _services_with(condition, condition.innermost)
+
+
+def _services_with(condition: Condition, cause: Reason) -> list[str]:
+    names = []
+    for service in condition.services:
+        reasons = [service.reason]
+        if cause in condition.held_by:  # the service's failure outranks its hold
+            reasons += [finding.reason for finding in service.outranked]
+        if cause in reasons:
+            names.append(service.name)
+    return names
 
 
 def only_affected(condition: Condition, cause: Reason) -> str:
     """Return the name of the service that a cause applies to; empty for none, or several."""
-    names = [service.name for service in condition.services if service.reason == cause]
+    names = _services_with(condition, cause)
     return names[0] if len(names) == 1 else ""
 
 

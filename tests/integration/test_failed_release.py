@@ -9,6 +9,9 @@ from tests.support.processes import eventually
 pytestmark = pytest.mark.delivery
 
 SWARMS_DEFAULTS = {"FailureAction": "pause", "Order": "stop-first", "Monitor": 5 * 10**9}
+ONE_BY_ONE = {**SWARMS_DEFAULTS, "Delay": 2 * 10**9}
+"""On a busy machine, Swarm may otherwise replace all tasks before it hears of the first crash."""
+
 NEEDS_NEW_VALUE = "grep -q new /run/secrets/pw && exec sleep 9999; false"
 
 
@@ -38,7 +41,7 @@ def test_the_rotation_waits_for_the_failed_release(lab, cure):
     lab.secret("pw", {"api": {"target": "pw"}})
     lab.vault.write(lab.mount, "pw", password="old")
     lab.sync()
-    lab.service("api", replicas=3, secrets=[(lab.name("pw_v1"), "pw")], update=SWARMS_DEFAULTS)
+    lab.service("api", replicas=3, secrets=[(lab.name("pw_v1"), "pw")], update=ONE_BY_ONE)
     bridge = lab.start()
     bridge.wait_for("good", version=1)
     release(lab, NEEDS_NEW_VALUE)

@@ -8,6 +8,7 @@ from bridge.decide.advice import next_steps
 from bridge.model.advice.step import Command, Shell
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
+from bridge.report.next_step import next_step
 from bridge.report.status.exits import exit_code
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import BROKEN_IMAGE
@@ -77,6 +78,7 @@ def test_the_update_is_held_with_its_steps(order, history):
         scene.seconds_pass(1)
         assert scene.db.innermost == Reason.RELEASE_FAILED
         assert scene.advice == ["logs", "rollback", Command("retry")]
+        assert "docker service logs api" in next_step(scene.db)
         assert exit_code(scene.plan)
     assert scene.specs == before
 
