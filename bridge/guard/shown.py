@@ -12,8 +12,8 @@ from typing import Any
 from bridge.model.stored.alias import labels_of_others
 from bridge.model.stored.copies import read_copy, write_copy
 from bridge.model.stored.leased import lease_digest
-from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.fingerprint import FINGERPRINT, FRAME, fingerprint, frame_of, release_of
+from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.service import CRONJOB, STACK
 from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text

@@ -15,7 +15,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import FAILURES, RECOVERED
+from bridge.model.swarm.task_history import FAILURES
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.labels import WAS_UP
 
@@ -53,7 +53,8 @@ def follow_outage(rollout: ServiceRollout) -> None:
 
     if not _is_up(rollout):
         # No event says that a task has outlasted its predecessor's crash.
-        rollout.wake += [task.seen + RECOVERED for task in rollout.observed.tasks if task.running]
+        starts = (task.seen for task in rollout.observed.tasks if task.running)
+        rollout.wake += [start + rollout.history.steady_after for start in starts]
         if _has_gone_wrong(rollout, labelled, since):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
@@ -72,7 +73,7 @@ def follow_outage(rollout: ServiceRollout) -> None:
 
 def _is_up(rollout: ServiceRollout) -> bool:
     """Return whether all desired tasks run, on any version, and none is between two crashes."""
-    since = rollout.context.now - RECOVERED
+    since = rollout.context.now - rollout.history.steady_after
     up = rollout.status.resting
     for slot in rollout.history.slots:
         for task in slot.tasks:

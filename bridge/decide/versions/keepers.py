@@ -16,7 +16,16 @@ from bridge.model.stored.alias import Alias, write_others
 from bridge.model.stored.copies import Copy, latest_copies, write_copy
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.labels import BLOCKED, COPY, DEPLOY, OTHERS, PREFIX, RESTARTS, ROLL, WAS_UP
+from bridge.model.versions.labels import (
+    BLOCKED,
+    COPY,
+    DEPLOY,
+    OTHERS,
+    PREFIX,
+    RESTARTS,
+    ROLL,
+    WAS_UP,
+)
 
 KEPT = (COPY, OTHERS)
 """The prefixes of the labels that a Docker secret keeps for others."""

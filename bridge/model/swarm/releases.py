@@ -13,13 +13,7 @@ from math import inf
 from operator import attrgetter
 
 from bridge.model.swarm.service import PAUSED, Service, Task
-from bridge.model.swarm.task_history import (
-    FAILURES,
-    RECOVERED,
-    Slot,
-    TaskHistory,
-    TaskOutcome,
-)
+from bridge.model.swarm.task_history import FAILURES, Slot, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 
 _BEYOND_MONITOR = 5.0
@@ -66,7 +60,7 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
         # With a short task history, or with exit code 0, only the pause shows a failure.
         if has_failed or service.update in PAUSED:
             has_failures |= has_failed
-            recovered_at = max(recovered_at, _stayed_up_at(tasks[-1], outcomes, service))
+            recovered_at = max(recovered_at, _stayed_up_at(tasks[-1], outcomes, history))
     if recovered_at <= now:
         return None
     return FailedRelease(former=former, has_failures=has_failures, recovered_at=recovered_at)
@@ -101,10 +95,10 @@ def _part_of(slot: Slot, task_ids: Container[str]) -> tuple[list[Task], list[Tas
     return tasks, outcomes
 
 
-def _stayed_up_at(task: Task, outcomes: list[TaskOutcome], service: Service) -> float:
+def _stayed_up_at(task: Task, outcomes: list[TaskOutcome], history: TaskHistory) -> float:
     if not task.running:
         return inf
-    seconds = service.monitor + _BEYOND_MONITOR
+    seconds = history.service.monitor + _BEYOND_MONITOR
     if sum(outcome in FAILURES for outcome in outcomes) > 1:
-        seconds = max(seconds, RECOVERED)
+        seconds = max(seconds, history.steady_after)
     return task.seen + seconds

@@ -29,8 +29,15 @@ from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.stored.verdicts import Refusal, Verdict
 from bridge.model.swarm.ended_tasks import with_completed, with_ends_dated, with_nodes_counted
 from bridge.model.swarm.file_fields import asks_of
+from bridge.model.swarm.fingerprint import (
+    FRAME,
+    fingerprint,
+    frame_of,
+    release_of,
+    setup_of,
+    surroundings_of,
+)
 from bridge.model.swarm.health_check import time_to_fail
-from bridge.model.swarm.fingerprint import FRAME, fingerprint, frame_of, release_of, setup_of, surroundings_of
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_rebooted, rebooted_ids
 from bridge.model.swarm.service import CRONJOB, STACK, Kind, Reference, Service, Task, UpdateState
