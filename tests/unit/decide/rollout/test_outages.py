@@ -2,6 +2,7 @@
 
 import pytest
 
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.versions.labels import WAS_UP
 from tests.support.fakes import DUD, POISON
 from tests.support.quick_service import QuickService
@@ -63,7 +64,9 @@ def test_an_outage_from_before_the_update_does_not_page():
     scene.swarm.rejected |= {"p1", "p2"}
     scene.seconds_pass(10)
     scene.vault.write("db", "p2")
-    assert not any(pages(scene, 120))
+    for _ in range(120):
+        assert pages(scene, 1) == [False]
+        assert scene.series("service_state")[0]["reason"] != "RollFailed"
 
 
 @pytest.mark.parametrize(("order", "value"), [("stop-first", "p2"), ("start-first", DUD)])
@@ -79,6 +82,7 @@ def test_an_update_without_an_outage_does_not_page(order, value):
 def test_the_label_goes_once_swarms_own_rollback_has_worked(is_worker):
     scene = QuickService(action="rollback")
     if is_worker:
+        scene.configure_rollout(services=(ServiceRule(services="api", kind=ServiceKind.WORKER),))
         scene.swarm.workers["api"] = 20
         scene.seconds_pass(70)
     scene.vault.write("db", POISON)
