@@ -22,6 +22,7 @@ from bridge.decide.rollout.placement import no_node_hold, runs_on_current
 from bridge.decide.rollout.records import is_retry_of_block, latest_block, surroundings
 from bridge.decide.rollout.rollback import ids_of
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.together import held_for_partners, with_partners
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.versions.approvals import passes_windows
 from bridge.model.backoff import backoff_delay
@@ -411,6 +412,7 @@ def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {binding.name for binding in rollout.ready if _may_cure(rollout, binding)}
+    cures = with_partners(cures, rollout)
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_all_but(rollbacks, rollout, message)
@@ -753,6 +755,7 @@ def _apply_rules(case: _Case) -> None:
     for rule in RULES:
         if rollout.ready:
             rollout.defer(rule(case))
+    rollout.defer(held_for_partners(rollout))
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
     if opening_of(context.rollout.windows, context.now) is not None:
