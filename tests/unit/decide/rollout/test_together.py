@@ -47,6 +47,26 @@ def test_it_can_be_requested_through_vault(pair):
     assert pair.values == NEW
 
 
+@pytest.mark.parametrize("obstacle", ["rollback", "damping", "pause"])
+def test_nothing_that_holds_one_lets_the_other_go_alone(pair, obstacle):
+    for _ in range(40):
+        pair.seconds_pass(1)
+        if pair.look().mirrors_of("default", "key")[0].quarantined and "key2" not in pair.values:
+            break
+    for _ in range(3 if obstacle == "damping" else 0):
+        pair.settle()
+        pair.run("retry crt")
+        pair.settle()
+    if obstacle == "pause":
+        pair.run("pause key")
+    pair.specs.clear()
+    pair.run("retry crt key")
+    pair.seconds_pass(20)
+    pair.run("resume key")
+    pair.settle()
+    assert pair.specs == [["crt1", "key1"], NEW]
+
+
 def test_one_refusal_stores_nothing(pair):
     pair.run("retry crt key", code=3)
     pair.run("retry crt kye", code=2)
