@@ -58,9 +58,12 @@ def follow_outage(rollout: ServiceRollout) -> None:
         if _has_gone_wrong(rollout, labelled, since):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
-        return
-    if rollout.ready or rollout.moving or rollout.observed.crashing:
-        return
+    elif not (rollout.ready or rollout.moving or rollout.observed.crashing):
+        _drop_labels_once_baked(rollout, labelled)
+
+
+def _drop_labels_once_baked(rollout: ServiceRollout, labelled: list[SecretVersion]) -> None:
+    service = rollout.service
     stayed_up_at = _stayed_up_at(rollout)
     if rollout.context.now < stayed_up_at:
         rollout.wake.append(stayed_up_at)

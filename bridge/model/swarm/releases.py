@@ -7,7 +7,7 @@ spec, which `docker service rollback` needs.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from math import inf
 from operator import attrgetter
@@ -50,17 +50,12 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
 
     recovered_at = now
     has_failures = False
-    for slot in history.slots:
-        tasks, outcomes = _part_of(slot, own_ids)
-        if not tasks or not (tasks[-1].live or tasks[-1].created >= service.update_started):
-            continue  # the update has not reached the slot, or that was scaled away before
-        if slot.outcomes[slot.tasks.index(tasks[-1])] in _NO_FAULT:
-            continue  # it was stopped from outside, and has no successor
+    for latest, outcomes in _slots_reached(history, own_ids):
         has_failed = bool(outcomes) and outcomes[-1] in FAILURES
         # With a short task history, or with exit code 0, only the pause shows a failure.
         if has_failed or service.update in PAUSED:
             has_failures |= has_failed
-            recovered_at = max(recovered_at, _stayed_up_at(tasks[-1], outcomes, history))
+            recovered_at = max(recovered_at, _stayed_up_at(latest, outcomes, history))
     if recovered_at <= now:
         return None
     return FailedRelease(former=former, has_failures=has_failures, recovered_at=recovered_at)
@@ -81,6 +76,22 @@ def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bo
     # Each update by a bridge adds or removes a version. Other secrets are part of the release.
     changed = task.secret_ids ^ other.secret_ids
     return not changed or any(secret_id in version_ids for secret_id in changed)
+
+
+def _slots_reached(
+    history: TaskHistory, task_ids: Container[str]
+) -> Iterator[tuple[Task, list[TaskOutcome]]]:
+    """Yield a release's latest task in each of its slots, with its outcomes there."""
+    for slot in history.slots:
+        tasks, outcomes = _part_of(slot, task_ids)
+        if not tasks:
+            continue
+        latest = tasks[-1]
+        if not latest.live and latest.created < history.service.update_started:
+            continue  # the slot was scaled away before the update
+        if slot.outcomes[slot.tasks.index(latest)] in _NO_FAULT:
+            continue  # it was stopped from outside, and has no successor
+        yield latest, outcomes
 
 
 def _part_of(slot: Slot, task_ids: Container[str]) -> tuple[list[Task], list[TaskOutcome]]:
