@@ -32,7 +32,7 @@ def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
 def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while a release fails, and tasks of the former one still run."""
     release = failed_release_of(rollout)
-    if release is None or _is_retried(rollout) or _may_fail_on_version(release, binding):
+    if release is None or _is_retried(rollout) or _may_fail_on_version(rollout, release, binding):
         return None
     name = rollout.service.name
     if passes(Gate.FAILED_RELEASE, binding):
@@ -58,15 +58,16 @@ def _is_retried(rollout: ServiceRollout) -> bool:
     return False
 
 
-def _may_fail_on_version(release: FailedRelease, binding: Binding) -> bool:
+def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, binding: Binding) -> bool:
     """Return whether the failing tasks lack the secret, or only they have an unproven version."""
     version = binding.current
     if version is None:
         return True  # the release may need a secret that the service has yet to get
     if any(version.id in task.secret_ids for task in release.former):
         return False
-    if record := version.open_record(binding.service.id):
-        return not record.unhealthy  # else the release has failed without that version too
+    for change in rollout.status.changes:
+        if change.version == version:
+            return not change.was_unhealthy  # else the release has failed without that version too
     return not version.good
 
 

@@ -98,8 +98,8 @@ def _has_gone_wrong(rollout: ServiceRollout, labelled: list[SecretVersion], sinc
         return True
     # Swarm may keep no ended task, and one that never becomes healthy may not end at all.
     for version in labelled:
-        mark = version.asides.get(rollout.service.id)
-        if mark and moment(mark.at) > since:
+        stopped_at = version.stopped_at(rollout.service.id)
+        if stopped_at and moment(stopped_at) > since:
             return True
     return False
 

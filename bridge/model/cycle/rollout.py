@@ -57,6 +57,11 @@ class SecretChange:
         """Whether the service got the version at 0, so that scaling up has started its tasks."""
         return self.record.untried
 
+    @property
+    def was_unhealthy(self) -> bool:
+        """Whether the service failed before this rollout."""
+        return self.record.unhealthy
+
     def is_intact(self, service: Service) -> bool:
         """Return whether the task template, apart from secrets, still matches the record."""
         return self.record.frame in ("", service.frame)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -42,7 +41,7 @@ def frame_of(spec: Mapping[str, Any]) -> str:
 def release_of(task_spec: Mapping[str, Any]) -> str:
     """Return a task's template hash, without the placement, whose change need not replace it."""
     template = {key: value for key, value in task_spec.items() if key != "Placement"}
-    return sys.intern(frame_of({"TaskTemplate": template}))  # thousands of tasks share a few
+    return frame_of({"TaskTemplate": template})
 
 
 def setup_of(spec: Mapping[str, Any]) -> str:

@@ -597,6 +597,6 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         container=_text(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=release_of(raw.get("Spec") or {}),
+        release=intern(release_of(raw.get("Spec") or {})),  # many tasks share one
         created=_seconds(raw.get("CreatedAt")),
     )
