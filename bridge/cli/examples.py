@@ -82,10 +82,9 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "retry": {
         "Retry a version once the service is fixed": "vault-bridge retry db_password",
-        "Do so, and wait for the result for five minutes": (
-            "vault-bridge retry db_password --wait --timeout 5m"
+        "Retry a certificate with its key, and wait for five minutes": (
+            "vault-bridge retry tls_cert tls_key --wait --timeout 5m"
         ),
-        "Retry a certificate together with its key": "vault-bridge retry tls_cert tls_key",
     },
     "rotate": {
         "Issue a new credential, and wait until the former one has expired": (

@@ -32,7 +32,11 @@ def one_file(file: str, environ: Mapping[str, str] | None) -> Json:
         return data
     fill_from(data, environ)
     schema = json_schema()
-    return cast("Json", _with_defaults(data, schema, schema["$defs"]))
+    filled = cast("Json", _with_defaults(data, schema, schema["$defs"]))
+    if "bake" not in (data.get("rollout") or {}):
+        # Written out, the default would no longer follow the services' health checks.
+        (filled.get("rollout") or {}).pop("bake", None)
+    return filled
 
 
 def _with_defaults(value: Any, node: Json, definitions: Json) -> Any:

@@ -503,8 +503,7 @@ def _has_recovered(rollout: ServiceRollout) -> bool:
     """Return whether a service stays up after its rollback, although Swarm has paused that."""
     if rollout.service.update_started > rollout.context.now - RECOVERED:
         return False  # Swarm may have forgotten the crash for which it has just paused
-    is_back = all(change.record.back for change in rollout.status.changes)
-    return is_back and recovery.has_stayed_up(rollout)
+    return rollout.status.only_rolls_back and recovery.has_stayed_up(rollout)
 
 
 def _is_unchanged_value(binding: Binding) -> bool:

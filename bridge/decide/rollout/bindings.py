@@ -219,7 +219,7 @@ def bindings_by_service(
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(forgotten_version_ids(target, swarm))
-        has_failures = any(version.asides or version.failed for version in target.mirrors)
+        has_failures = any(version.quarantined or version.failed for version in target.mirrors)
         for service in _users(unlisted_ids, listed, swarm):
             files = files_of(
                 service,

@@ -93,7 +93,7 @@ def _repairs_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequenc
         return ()
     if any(not binding.alone for binding in rollout.ready):
         return ()  # a rollback, or a value that it has not had yet, comes first
-    if rollout.moving and not all(change.record.back for change in rollout.status.changes):
+    if rollout.moving and not rollout.status.only_rolls_back:
         return ()
     if not rollout.history.is_between_attempts(now):
         rollout.wake.append(int(now) + 1)  # no event announces the next failure

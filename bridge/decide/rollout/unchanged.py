@@ -15,9 +15,9 @@ def has_proven_bytes(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service_id = rollout.service.id
     target = rollout.bindings[version.secret].target
     older = [other for other in target.mirrors if other.order < version.order]
-    record = version.records.get(service_id)
-    if record:
-        former = next((other for other in older if record.before_ids == {other.id}), None)
+    baseline_ids = version.baseline_ids(service_id)
+    if baseline_ids is not None:
+        former = next((other for other in older if baseline_ids == {other.id}), None)
     else:  # a deploy has brought it
         former = target.proven_before(version, service_id)
     if former is None or former.is_quarantined_for(service_id):

@@ -184,15 +184,19 @@ def proving_time(
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
 
-    longest = longest_run(service, swarm)
-    if record and service.serves and service.declared is None:
-        longest = record.run  # a longer one may be a server's, which an outage has ended
+    longest = _run_to_outlast(service, record, swarm)
     if not _has_timer_delay(service):
         # One that is always up, and exits only now and then, is as good as a server.
         return _OUTLASTING * longest if longest <= timeout else 0.0
     if not longest and service.declared == ServiceKind.WORKER:
         return timeout  # its runs end, but nobody has seen when
     return _OUTLASTING * longest
+
+
+def _run_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmView) -> float:
+    if record and service.serves and service.declared is None:
+        return record.run  # a longer one may be a server's, which an outage has ended
+    return longest_run(service, swarm)
 
 
 def shortest_regular_run(usual: float) -> float:
@@ -319,14 +323,12 @@ def _is_a_failing_server(
 ) -> bool:
     """Return whether a service stayed up before, and has runs only through some failure."""
     service = history.service
-    slots = [sorted(run.seconds for run in runs) for runs in history.runs_by_slot() if runs]
-    if service.declared is not None or not slots:
+    longest, repeated = _longest_and_repeated(history)
+    if service.declared is not None or not longest:
         return False
-    # The longest run of a slot may be the uptime that the first failure has ended.
-    repeated = max((seconds for runs in slots for seconds in runs[:-1]), default=0.0)
     uptime = record.uptime if record else 0
     outlasted_them = uptime > max(RECOVERED, _CLEARLY_LONGER * repeated)
-    one_is_long = max(runs[-1] for runs in slots) > max(RECOVERED, _OUTLASTING * repeated)
+    one_is_long = longest > max(RECOVERED, _OUTLASTING * repeated)
     if service.serves:
         return outlasted_them or one_is_long
 
@@ -335,6 +337,19 @@ def _is_a_failing_server(
         return False
     began_with_rollout = record is not None and now - moment(record.at) < _SAME_INCIDENT
     return (outlasted_them and began_with_rollout) or (one_is_long and up_for > LATELY)
+
+
+def _longest_and_repeated(history: TaskHistory) -> tuple[float, float]:
+    """Return the seconds of the longest run, and the most that two runs of one slot have lasted.
+
+    The former may be a server's uptime, which its first failure has ended.
+    """
+    longest = repeated = 0.0
+    for runs in filter(None, history.runs_by_slot()):
+        *shorter, longest_of_slot = sorted(run.seconds for run in runs)
+        longest = max(longest, longest_of_slot)
+        repeated = max([repeated, *shorter])
+    return longest, repeated
 
 
 def known_uptime(service: Service, context: Context) -> int:

@@ -99,4 +99,10 @@ class RolloutStatus:
     in_flight: bool = False
     baked_at: float | None = None
     resting: int = 0
+
+    @property
+    def only_rolls_back(self) -> bool:
+        """Whether no open rollout takes the service forward."""
+        return all(change.record.back for change in self.changes)
+
     down_after: tuple[str, ...] = ()

@@ -355,6 +355,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return moment(record.done) if record and record.done else None
 
+    def baseline_ids(self, service_id: str) -> frozenset[str] | None:
+        """Return the ids that a service's rollout would roll back to; None without a rollout."""
+        record = self.records.get(service_id)
+        return record.before_ids if record else None
+
     def came_as_repair(self, service_id: str) -> bool:
         """Return whether a service's latest rollout to this version only undid a drift."""
         record = self.records.get(service_id)

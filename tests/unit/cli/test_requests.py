@@ -32,7 +32,7 @@ CALLS = [
     (["resume"], ("resume", ("", "")), {}),
     (["rollback", "db", "--to", "v3"], ("rollback", ("db", 3, "")), {}),
     (["rollback", "db"], ("rollback", ("db", None, "")), {}),
-    (["retry", "db"], ("retry", ("db", "")), {}),
+    (["retry", "db"], ("retry", ("db", "")), {"more": ()}),
     (["rotate", "db"], ("rotate", ("db", "")), {"at_once": False, "first": False}),
     (["rotate", "db", "--now"], ("rotate", ("db", "")), {"at_once": True, "first": False}),
     (["rotate", "db", "--revoke-first"], ("rotate", ("db", "")), {"at_once": False, "first": True}),
