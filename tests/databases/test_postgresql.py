@@ -32,6 +32,7 @@ _USES_THEM = "select from best_rates, notes; select 1 / count(*) from tenant"
 _AFTER_EACH_STATEMENT = f"""
 create sequence probes;
 create function probe() returns event_trigger language plpgsql set search_path = public as $$ begin
+  if session_user <> 'postgres' then return; end if;
   perform nextval('probes');
   set role "{USER}";
   insert into orders default values;
@@ -44,7 +45,7 @@ create event trigger probe on ddl_command_end execute function probe();
 
 def test_the_application_works_after_every_statement(shop):
     shop.execute(_AFTER_EACH_STATEMENT)
-    shop.script("setup", code=3, options="--ca absent")  # stops before the proof
+    shop.script("setup")
     assert shop.server.rows("select last_value > 15 from probes", database=DATABASE) == [(True,)]
     assert f", to {DATABASE}_owner" not in shop.script("setup", "--dry-run")
 
