@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
 import tempfile
 from contextlib import closing
 from pathlib import Path
@@ -45,11 +46,26 @@ def shop(request, run_directory, vault):
 
 
 @pytest.fixture
+def postgresql_of(request, run_directory):
+    """Return a function that downloads a major version, and returns the folder of its programs."""
+
+    def programs(version):
+        request.getfixturevalue("require")("micromamba")
+        prefix = run_directory / f"postgresql-{version}"
+        if not prefix.exists():
+            create = ["micromamba", "create", "--quiet", "--yes", "--prefix", str(prefix)]
+            subprocess.run([*create, "-c", "conda-forge", f"postgresql={version}"], check=True)
+        return prefix / "bin"
+
+    return programs
+
+
+@pytest.fixture
 def issue(vault):
     """Return a function that takes a credential, and returns its login and its revocation."""
 
-    def new(mount="database"):
-        lease = vault.call("GET", f"{mount}/creds/{DATABASE}")
+    def new(mount="database", role=DATABASE):
+        lease = vault.call("GET", f"{mount}/creds/{role}")
         login = lease["data"]["username"], lease["data"]["password"]
         return login, lambda: vault.put("sys/leases/revoke", lease_id=lease["lease_id"], sync=True)
 

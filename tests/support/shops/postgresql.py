@@ -35,8 +35,8 @@ class PostgresShop(Shop):
     client = "psql"
     error = psycopg.Error
 
-    def start_empty(self, folder):
-        self.server = Postgres(folder)
+    def start_empty(self, folder, programs=None):
+        self.server = Postgres(folder, programs)
         self.server.port = self.port
         for source, name in ((self.certificate, "server.crt"), (self.key, "server.key")):
             shutil.chown(shutil.copy(source, folder / "data" / name), "postgres")

@@ -74,6 +74,13 @@ class Shop(ABC):
             code,
         )
 
+    def leave(self, name: str = DATABASE, options: str = "") -> Login:
+        """Run both steps of leaving, and return the static user's login."""
+        options = f"--name {name} {options}"
+        password = self.script("leave", "2>/dev/null", options=options).strip()
+        self.script("leave", "--remove-access", options=options)
+        return f"{name}_static", password
+
     def restore_to_an_empty_server(self) -> None:
         """Keep the address and the database, but no user."""
         self.dump()

@@ -1,22 +1,29 @@
--- Vault's users come and go, so a group owns the objects. These statements only add rights.
+-- Creates the group of Vault's users, and Vault's own account.
 BEGIN;
-SELECT 'CREATE ROLE "@owner@"' WHERE :owner = 0 \gexec
+SELECT format('CREATE ROLE %I', :'group') WHERE :owner = 0 \gexec
+SELECT format('COMMENT ON ROLE %I IS %L', :'group', :'label') WHERE :owner = 0 AND :present <> 0 \gexec
+SELECT format('GRANT %I TO CURRENT_USER', :'group') WHERE NOT pg_has_role(:'group', 'USAGE') \gexec
 
--- A master that is no superuser must be a member of both owners. The present user joins the group,
--- and so keeps its access. Once it owns nothing it may have been retired, and does not join again.
-GRANT "@owner@" TO CURRENT_USER;
+-- A master that is no superuser must be a member of the owner whose objects it moves.
 :survey SELECT format('GRANT %s TO CURRENT_USER', :old::regrole)
 WHERE EXISTS (SELECT FROM moving) AND NOT pg_has_role(:old, 'USAGE') \gexec
-:survey SELECT 'GRANT "@owner@" TO "@user@"'
-WHERE :present NOT IN (0, :owner) AND (:owner = 0 OR :old = :present AND EXISTS (SELECT FROM moving)) \gexec
 
-GRANT ALL ON DATABASE "@database@" TO "@owner@";
-SELECT format('GRANT ALL ON SCHEMA %I TO "@owner@"', nspname) FROM pg_namespace
-WHERE nspname !~ '^(pg_|information_schema$)' AND (has_schema_privilege(:old, oid, 'CREATE')
-  OR oid IN (SELECT relnamespace FROM :tables WHERE relowner IN (:old, :owner))) \gexec
+-- The present user joins the group, and so keeps its access. Once it owns nothing it may have been
+-- retired, and does not join again.
+:survey SELECT format('GRANT %I TO "@user@"', :'group')
+WHERE :'way' <> 'act' AND :present NOT IN (0, :owner)
+  AND (:owner = 0 OR :old = :present AND EXISTS (SELECT FROM moving)) \gexec
+SELECT format('GRANT "@user@" TO %I', :'group')
+WHERE :'way' = 'act' AND NOT pg_has_role(:'group', :present, 'MEMBER') \gexec
+SELECT format('GRANT CONNECT ON DATABASE "@database@" TO %I', :'group') WHERE :'way' <> 'act' \gexec
 
--- Vault's own account. An existing one keeps its password.
-SELECT format('CREATE ROLE "@admin@" LOGIN CREATEROLE PASSWORD %L', :'password')
-WHERE to_regrole('"@admin@"') IS NULL \gexec
-GRANT "@owner@" TO "@admin@" WITH ADMIN OPTION;
+SELECT 'CREATE ROLE "@admin@" LOGIN CREATEROLE' WHERE to_regrole('"@admin@"') IS NULL \gexec
+SELECT format('GRANT %I TO "@admin@" WITH ADMIN OPTION', :'group') WHERE NOT EXISTS (
+  SELECT FROM pg_auth_members
+  WHERE pg_get_userbyid(roleid) = :'group' AND member = '"@admin@"'::regrole AND admin_option) \gexec
+
+-- From PostgreSQL 16, Vault needs this option to renew and revoke a user. An upgrade does not add it.
+SELECT format('GRANT %s TO "@admin@" WITH ADMIN OPTION', roleid::regrole) FROM pg_auth_members
+WHERE member = '"@admin@"'::regrole AND roleid IN (SELECT member FROM pg_auth_members WHERE roleid = :owner)
+GROUP BY roleid HAVING NOT bool_or(admin_option) \gexec
 COMMIT;

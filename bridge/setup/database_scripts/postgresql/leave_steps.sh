@@ -4,13 +4,21 @@ static_statements() {
 STATEMENTS
 }
 
-find_user() { echo "SELECT rolname FROM pg_roles WHERE rolname = '$1'" | sql; }
-
-# \password sends only a hash, so the server's log never has this lasting password.
-create_static_user() {
-  static_statements | sql
-  printf '%s\n' "$password" "$password" | client_without_terminal --no-psqlrc '--dbname=@database@' \
-    '--command=\password "@static@"' >"$work/error" 2>&1 || refuse "$(cat "$work/error")"
+remove_statements() {
+  cat <<'STATEMENTS'
+@include remove.sql@
+STATEMENTS
 }
 
-drop_admin() { echo 'DROP ROLE IF EXISTS "@admin@"' | sql; }
+create_static_user() {
+  if [ -n "$static_user" ]; then
+    echo 'ALTER ROLE "@static@" LOGIN' | sql
+  else
+    [ -n "$role_connection" ] ||
+      refuse "There is no $mount/roles/$name, whose rights @static@ would get: first finish the setup's script."
+    with_present_creation static_statements
+  fi
+  set_password '@static@'
+}
+
+drop_admin() { remove_statements | sql; }

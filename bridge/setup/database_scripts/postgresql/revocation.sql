@@ -9,9 +9,9 @@ COMMIT;
 BEGIN;
 DO $$ BEGIN
   IF EXISTS (SELECT FROM pg_roles WHERE rolname = '{{name}}') THEN
-    -- The open session of a dropped user would still read and write as the group.
+    -- The open session of a dropped user would still read and write.
     PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';
-    REASSIGN OWNED BY "{{name}}" TO "@owner@";
+    REASSIGN OWNED BY "{{name}}" TO "{{acts_as}}";
     DROP OWNED BY "{{name}}";
     DROP ROLE "{{name}}";
   END IF;

@@ -4,10 +4,17 @@ query="?sslmode=$tls"
 url="postgresql://{{username}}:{{password}}@@address@/@database@$query${ca:+&sslrootcert=$ca}"
 ca_field=''
 refused_login='28P01|authentication failed'
+unknown_user='pg_hba.conf|(role|database) .* does not exist|no such user'
 
 survey_statements() {
   cat <<'STATEMENTS'
 @include survey.sql@
+STATEMENTS
+}
+
+way_statements() {
+  cat <<'STATEMENTS'
+@include way.sql@
 STATEMENTS
 }
 
@@ -23,6 +30,18 @@ accounts_statements() {
 STATEMENTS
 }
 
+grants_statements() {
+  cat <<'STATEMENTS'
+@include grants.sql@
+STATEMENTS
+}
+
+group_settings_statements() {
+  sed 's/{{group}}/@user@/g'"; s/{{name}}/$group/g" <<'STATEMENTS'
+@include group_settings.sql@
+STATEMENTS
+}
+
 owner_statements() {
   cat <<'STATEMENTS'
 @include owner.sql@
@@ -35,24 +54,107 @@ stays_statements() {
 STATEMENTS
 }
 
-creation_statements() {
+hba_statements() {
   cat <<'STATEMENTS'
+@include hba.sql@
+STATEMENTS
+}
+
+warnings_statements() {
+  cat <<'STATEMENTS'
+@include warnings.sql@
+STATEMENTS
+}
+
+former_login_statements() {
+  cat <<'STATEMENTS'
+@include former_login.sql@
+STATEMENTS
+}
+
+rights_statements() {
+  cat <<'STATEMENTS'
+@include rights.sql@
+STATEMENTS
+}
+
+differences_statements() {
+  cat <<'STATEMENTS'
+@include differences.sql@
+STATEMENTS
+}
+
+# This script fills in {{group}} and {{acts_as}}, and Vault the others.
+for_this_way() { sed "s/{{group}}/$group/g; s/{{acts_as}}/$acts_as/g"; }
+
+creation_statements() {
+  if [ -n "$role_connection" ]; then
+    with_present_creation echo "SELECT :'creation';"
+  else
+    for_this_way <<'STATEMENTS'
 @include creation.sql@
+STATEMENTS
+  fi
+  for_this_way <<'STATEMENTS'
+-- No function that the application has defined may run in place of a built-in one.
+SET LOCAL search_path = pg_catalog, pg_temp;
+@include admin_option.sql@
+@include settings.sql@
+RESET search_path;
 STATEMENTS
 }
 
 revocation_statements() {
-  cat <<'STATEMENTS'
+  for_this_way <<'STATEMENTS'
 @include revocation.sql@
 STATEMENTS
 }
 
+is_set() { if [ -n "$1" ]; then echo true; else echo false; fi; }
 surveyed() {
-  { printf '\\set is_repair %s\n' "$is_repair"; survey_statements; "$@"; } | sql
+  {
+    printf "\\\\set %s '%s'\\n" is_repair "$is_repair" is_copy "$is_copy" has_role "$has_role" \
+      way "$way" group "$group" acts_as "$acts_as" subject "$subject"
+    survey_statements
+    "$@"
+  } | sql
+}
+
+use_way() {
+  way=$1 group='@name@_users'
+  [ "$way" != move ] || group='@owner@'
+  acts_as=$group
+  [ "$way" != act ] || acts_as='@user@'
+}
+
+# After a move to another server, the former mount still has the role.
+owned_nothing_before() {
+  for engine in $engines; do
+    vault read -field=creation_statements "${engine}roles/$name" 2>/dev/null || true
+  done | grep -qF 'IN ROLE "@name@_users"'
+}
+
+choose_way() {
+  if [ -z "$role_connection" ]; then
+    [ -z "$new_address" ] || owned_nothing_before || is_copy=true
+    way=$(surveyed way_statements)
+  elif is_owners_role; then
+    way=move
+  elif contains "$creation" 'SET ROLE "@name@_users"'; then
+    way=copy
+  elif contains "$creation" 'SET ROLE "@user@"'; then
+    way=act
+  else
+    refuse "$mount/roles/$name has the rights of another user than @user@." \
+      "Give @user@ a role of its own: print the script with another --name."
+  fi
+  use_way "$way"
 }
 
 check_database() {
-  is_new=''
+  is_new='' is_copy=false restored=f subject='@user@'
+  has_role=$(is_set "$role_connection")
+  use_way move
   if ! sql </dev/null 2>"$work/error"; then
     count=$(echo "SELECT count(*) FROM pg_database WHERE datname = '@database@'" | sql_in postgres)
     [ "$count" = 0 ] || refuse "$(cat "$work/error")"
@@ -62,68 +164,183 @@ check_database() {
     is_new=yes
     return
   fi
+  choose_way
   refusals=$(surveyed refusals_statements)
   [ -z "$refusals" ] || refuse "$refusals"
+  # A group that a restore has lost gets its rights anew, also from a retired user.
+  [ -n "$(find_user "$group")" ] || has_role=false
+  restored=$(surveyed echo "SELECT :'restored';")
+  ! "$is_repair" || return 0
+
+  # Once the user is in the group, it shares each right of the group, and no comparison would show one.
+  surveyed rights_statements >"$work/before"
+  rights_against_before "$group" gained >"$work/rights"
+  [ -z "$(rights gained)" ] ||
+    refuse "The group $group exists, and has rights that @user@ lacks. Choose another --name." "$(rights gained | sed 's/ => .*//')"
 }
 
 list_moves() {
   if [ -n "$is_new" ]; then
-    echo "nothing: the database @database@ does not exist, and would be created"
-  else
-    surveyed echo ":survey SELECT type || ' ' || identity || ', to @owner@' FROM moving ORDER BY turn, 1;"
+    echo "the database @database@ does not exist, and is created"
+    return
   fi
+  case $way in
+    act) echo "Vault's users join the group $group, and act as @user@, with its rights and settings; no table changes its owner" ;;
+    *) echo "Vault's users act as the group $group, with the settings of @user@, who joins it and keeps its access" ;;
+  esac
+  surveyed echo ":survey SELECT 'the group gets ' || what FROM differing WHERE is_copied ORDER BY 1;
+    :survey SELECT format('the owner of %s %s, to @owner@', type, identity) FROM moving ORDER BY turn, 1;"
 }
-list_stays() { [ -n "$is_new" ] || surveyed stays_statements; }
+list_stays() { [ -n "$is_new" ] || { surveyed stays_statements && surveyed hba_statements; }; }
+former_login() { [ -n "$is_new" ] || surveyed former_login_statements; }
+
+list_warnings() {
+  [ "$restored" = f ] || echo "this looks like a restore without owners, so all that the client's user owns goes to @owner@" \
+    "=> give tables that were not the application's to their owners"
+  if [ "$(detail password_authentication)" = password ]; then
+    echo "Vault sends passwords as plain text, which the server may log" \
+      "=> vault write $mount/config/$name password_authentication=scram-sha-256, and run the script again"
+    return
+  fi
+  if [ -n "$details" ] && [ -z "$(detail password_authentication)" ]; then
+    echo "Vault has sent passwords as plain text so far, so the server's log and pg_stat_statements may have them" \
+      "=> the script replaces that of @admin@; afterwards run: vault-bridge rotate @secret@ --wait=ended"
+  fi
+  [ -n "$is_new" ] || surveyed warnings_statements
+}
 
 create_accounts() {
   if [ -n "$is_new" ]; then
     echo 'CREATE DATABASE "@database@"' | sql_in postgres
     echo "  created the database @database@, which did not exist" >&2
-    check_database
   fi
-  surveyed with_password accounts_statements
+  admin_user=$(find_user '@admin@')
+  surveyed accounts_statements
+  [ -n "$admin_user" ] || set_admin_password
+  [ -z "$is_new" ] || echo 'ALTER DATABASE "@database@" OWNER TO "@owner@"' | sql
+  is_new=''
 }
 
-change_owners() {
-  surveyed owner_statements || refuse "The application keeps working. --dry-run lists what is left." \
+# With SCRAM, Vault sends hashes in place of passwords. Short connections follow an address that has
+# moved to another server. An administrator's own choices stay.
+with_connection_fields() {
+  method=$(detail password_authentication)
+  lifetime=$(detail max_connection_lifetime)
+  "$@" "password_authentication=${method:-scram-sha-256}" "max_connection_lifetime=${lifetime:-5s}"
+}
+
+missing_line() {  # missing_line FILE_WITH_THE_ERROR
+  line_type=hostssl
+  [ "$tls" != disable ] || line_type=host
+  sed -n 's/.*pg_hba.conf.* for host "\([^"]*\)".*/\1/p' "$1" | sed '/:/s|$|/128|; /:/!s|$|/32|; q' |
+    sed "s|.*|pg_hba.conf needs this line, above any that rejects, and a reload: $line_type @database@ +$group & scram-sha-256|"
+}
+why_no_login() { :; }  # pg_hba.conf has the limits, not the user
+dsn_note() { :; }  # drivers agree on sslmode
+login_advice() { missing_line "$work/session"; }
+connection_advice() {
+  missing_line "$work/error"
+  if grep -Eq 'refused TLS|not support SSL' "$work/error"; then
+    echo "The server offers no TLS: switch it on, or print the script with --tls disable."
+  elif grep -Eq 'certificate|CA file' "$work/error"; then
+    echo "Give the server's CA as --ca, a path on Vault's machines. --tls require encrypts without verifying."
+  fi
+}
+
+connect_as() { printf '%s\n' "\\connect -reuse-previous=on \"user='$1' password='$password' connect_timeout=10 $2\""; }
+at_address='host=@host@ port=@port@ sslmode=require'
+[ "$tls" != disable ] || at_address='host=@host@ port=@port@ sslmode=disable'
+
+try_address() {
+  [ -z "$is_new" ] || return 0
+  if [ "$tls" = verify-full ]; then
+    answer=$(connect_as "$probe" "$at_address sslmode=$tls sslrootcert=${ca:-/etc/ssl/certs/ca-certificates.crt}" | sql 2>&1) && return
+    # The CA's file may be only on Vault's machines.
+    contains "$answer" 'root certificate file' || { printf '%s\n' "$answer"; return 1; }
+  fi
+  connect_as "$probe" "$at_address" | sql
+}
+
+grant_rights() {
+  [ "$way" = act ] || with_locks grants_statements
+  surveyed group_settings_statements
+}
+
+with_locks() {
+  surveyed "$1" || refuse "The application keeps working. --dry-run lists what is left." \
     "A lock timeout means that a long transaction or a vacuum holds a table: see pg_stat_activity."
 }
-move_objects() { step "give the objects to @owner@" change_owners; }
+change_owners() { with_locks owner_statements; }
+move_objects() { [ "$way" != move ] || step "make @owner@ the owner of the application's objects" change_owners; }
 
-set_admin_password() { with_password echo "ALTER ROLE \"@admin@\" PASSWORD :'password';" | sql; }
-create_probe() { with_password echo "CREATE USER \"$probe\" PASSWORD :'password' IN ROLE \"@owner@\";" | sql; }
+set_admin_password() { set_password '@admin@'; }
+create_probe() {
+  echo "CREATE USER \"$probe\" IN ROLE \"$group\"" | sql
+  set_password "$probe"
+}
 drop_probe() { echo "DROP ROLE \"$probe\"" | sql; }
 
-# The revocation of release 0.4.0 let a pool reconnect before its end. It is replaced unless edited.
 outdated_fields() {
+  if ! contains "$creation" pg_db_role_setting; then
+    # A role from the manual of release 0.4.0 is extended only if there is something to copy.
+    settings=$(echo "SELECT 1 FROM pg_roles WHERE rolname = '$group' AND (rolconfig IS NOT NULL OR rolconnlimit > 0)" | sql) || exit 1
+    if [ -n "$settings" ] || contains "$creation" "IN ROLE \"$group\""; then echo creation_statements; fi
+  fi
+  # The revocation of release 0.4.0 let a pool reconnect before its end. It is replaced unless edited.
   statements=$(vault read -field=revocation_statements "$mount/roles/$name") || exit 1
   former=$(revocation_statements | sed '/^ *--/d; s/"@owner@"/@owner@/' | tr -d ' \n' |
     sed 's/ENDIF;END..;COMMIT;.*THEN//')
   [ "$(printf %s "$statements" | tr -d ' \n')" != "[$former]" ] || echo revocation_statements
 }
 
+rights_against_before() {  # rights_against_before ROLE WORD_FOR_A_GAIN
+  subject=$1
+  surveyed rights_statements >"$work/after"
+  awk -F '\t' -v gained="$2" -v remedy="revoke it from $group, or remove it from the creation_statements of $mount/roles/$name" '
+    NR == FNR { had[$1, $2] = $3; next }
+    ($1, $2) in had && had[$1, $2] != $3 {
+      key = ($3 == "t" ? gained : "lost") " " $1
+      list[key] = list[key] ", " $2
+    }
+    END { for (key in list) print key ":" substr(list[key], 2) (key ~ /^lost/ ? "" : " => " remedy) }
+  ' "$work/before" "$work/after" >"$work/differences"
+  sort "$work/differences"
+}
+
+compare_rights() {
+  verdict=$(surveyed echo "SELECT CASE WHEN NOT :'linked' THEN 'unknown'
+    WHEN :has_role AND (:'unlabelled' OR NOT :'copies') THEN 'wider' ELSE 'gained' END;")
+  if [ "$verdict" = unknown ]; then
+    echo "unknown @user@ is gone, or has left $group. If a restore has lost its settings, repeat them for $group."
+    return
+  fi
+  [ "$restored" = f ] || echo "unknown the restore has lost the owners of the tables."
+  [ -s "$work/before" ] || surveyed rights_statements >"$work/before"
+  rights_against_before "$login" "$verdict"
+  surveyed differences_statements
+}
+
 prepare_read() {
-  read_query=$(sql <<'SQL'
-SELECT format('SELECT FROM %s.%I LIMIT 1', relnamespace::regnamespace, relname) FROM pg_class
-WHERE relowner = '"@owner@"'::regrole AND relkind = 'r' AND relpersistence <> 't' AND NOT relforcerowsecurity
-  AND NOT EXISTS (SELECT FROM pg_locks WHERE relation = pg_class.oid AND mode = 'AccessExclusiveLock')
-LIMIT 1
-SQL
-  )
+  read_query=$(surveyed echo "SELECT format('SELECT FROM %s LIMIT 1', oid::regclass) FROM :tables,
+    coalesce((SELECT value FROM :settings WHERE setrole = :owner AND key = 'role'), :'acts_as') AS reader
+  WHERE relkind = 'r' AND NOT relrowsecurity AND has_any_column_privilege(reader, oid, 'SELECT')
+    AND has_schema_privilege(reader, relnamespace, 'USAGE')
+    AND NOT EXISTS (SELECT FROM pg_locks WHERE relation = tables.oid AND mode = 'AccessExclusiveLock')
+  LIMIT 1;")
 }
 
 session() {
-  target="user='$login' password='$password' connect_timeout=10"
-  [ "$route" = client ] || target="$target host=@host@ port=@port@"
-  printf '%s\n' "\\connect -reuse-previous=on \"$target\"" "SELECT 'proof:in';" \
+  target=''
+  [ "$route" = client ] || target=$at_address
+  printf '%s\n' "$(connect_as "$login" "$target")" "SELECT 'proof:in';" \
     "SET statement_timeout = 0; SET lock_timeout = '10s';" "$read_query; SELECT 'proof:read';" \
     "SELECT pg_sleep($1);" "$read_query; SELECT 'proof:usable';" | sql
 }
 
 dynamic_users() {
-  sql <<'SQL'
+  sql <<SQL
 SELECT DISTINCT rolname FROM pg_roles JOIN pg_auth_members ON member = pg_roles.oid
-WHERE roleid = '"@owner@"'::regrole AND rolcanlogin AND rolvaliduntil > now()
+WHERE roleid = '"$group"'::regrole AND rolcanlogin AND isfinite(rolvaliduntil) AND rolvaliduntil > now()
 SQL
 }
 

@@ -1,7 +1,6 @@
--- The objects stay with the group. The static user acts as the group, as Vault's users did.
+-- The role's own statements create the static user, which so gets the same rights and settings.
 BEGIN;
-SELECT 'CREATE ROLE "@static@"' WHERE to_regrole('"@static@"') IS NULL \gexec
-ALTER ROLE "@static@" LOGIN;
-GRANT "@owner@" TO "@static@";
-ALTER ROLE "@static@" SET ROLE "@owner@";
+SELECT replace(replace(regexp_replace(:'creation', '[{][{](user)?name[}][}]', '@static@', 'g'),
+  '''{{password}}''', 'NULL'), '{{expiration}}', 'infinity') \gexec
+REVOKE "@static@" FROM "@admin@";
 COMMIT;

@@ -1,0 +1,8 @@
+-- Lists what an administrator should know, as "what => remedy".
+SELECT 'this server still makes MD5 passwords, but those of Vault''s users are SCRAM, which md5 lines accept too'
+  '. Check that the application''s driver knows SCRAM, as libpq 10 and JDBC 42.2 do'
+WHERE current_setting('password_encryption') = 'md5';
+
+SELECT '@user@ may use no table of @database@, and so neither may Vault''s users'
+  ' => check --user; after a restore, load the grants too'
+FROM :tables WHERE :'way' <> 'move' HAVING NOT bool_or(has_any_column_privilege(:present, oid, 'SELECT, INSERT, UPDATE'));
