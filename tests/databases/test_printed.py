@@ -39,6 +39,8 @@ def test_an_unsafe_value_is_refused_and_not_repeated(option):
         {"name": "n" * 21},
         {"address": "db:65536"},
         {"address": "root:secret@db"},
+        {"address": "one,two"},
+        {"kind": "mongodb", "address": "one,two:65536"},
         {"mount": "../sys"},
         {"client": "psql\nreboot"},
         {"tls": "require", "ca": "ca.pem"},

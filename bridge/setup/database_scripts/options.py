@@ -75,10 +75,14 @@ class ScriptOptions:
         _require("--name", self.name, _NAME, _NAME_RULE)
         _require("--user", self.user, _USER, _NAME_RULE)
         _require("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
-        _require("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
+        if self.kind == "mongodb":
+            rule = "write HOST or HOST:PORT, with commas between the members of a replica set"
+            _require("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)
+        else:
+            _require("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
         _require("--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`")
         _require("--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII")
-        if self.port > _HIGHEST_PORT:
+        if any(port > _HIGHEST_PORT for _, port in self.endpoints):
             raise BadOption("--address has no valid port", hint=f"use 1 to {_HIGHEST_PORT}")
         if self.ca and self.tls != "verify-full":
             raise BadOption(f"--tls {self.tls} verifies nothing", hint="omit --tls or --ca")
@@ -99,15 +103,24 @@ class ScriptOptions:
         return SERVER_KINDS[self.kind]
 
     @property
+    def endpoints(self) -> list[tuple[str, int]]:
+        """Each host of the address, with its port or else the usual one."""
+        endpoints = []
+        for address in self.address.split(","):
+            written = re.search(r":(\d+)$", address)
+            port = int(written[1]) if written else self.server.port
+            endpoints.append((address.removesuffix(f":{port}"), port))
+        return endpoints
+
+    @property
     def port(self) -> int:
-        """The address's port, or else the usual one."""
-        written = re.search(r":(\d+)$", self.address)
-        return int(written[1]) if written else self.server.port
+        """The first host's port."""
+        return self.endpoints[0][1]
 
     @property
     def host(self) -> str:
-        """The address without its port; an IPv6 address keeps its brackets."""
-        return self.address.removesuffix(f":{self.port}")
+        """The first host; an IPv6 address keeps its brackets."""
+        return self.endpoints[0][0]
 
 
 def _require(option: str, value: str | None, pattern: str, rule: str) -> None:

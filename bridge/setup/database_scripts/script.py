@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 import shlex
 from importlib import resources
@@ -36,7 +35,7 @@ def _values(options: ScriptOptions) -> dict[str, str]:
         # In MySQL's GRANT, `_` matches any character, and so other databases.
         "database_pattern": options.database.replace("_", r"\_"),
         "user": options.user or "",
-        "address": f"{options.host}:{options.port}",
+        "address": ",".join(f"{host}:{port}" for host, port in options.endpoints),
         "host": options.host.strip("[]"),
         "port": str(options.port),
         "tls": options.tls,
@@ -44,7 +43,6 @@ def _values(options: ScriptOptions) -> dict[str, str]:
         "client": shlex.quote(options.client or options.server.client),
         "mount": options.mount or "",
         "name": name,
-        "user_prefix": f"v-{name[:8]}-{hashlib.sha256(name.encode()).hexdigest()[:4]}",
         "owner": f"{name}_owner",
         "admin": name + ADMIN_SUFFIX,
         "static": f"{name}_static",

@@ -31,14 +31,42 @@ class MongoShop(Shop):
         options += ["--nounixsocket", "--tlsMode=allowTLS", f"--tlsCertificateKeyFile={pem}"]
         options += [f"--tlsCAFile={self.authority.file}"]
         options += ["--tlsAllowConnectionsWithoutCertificates"]
-        self._server = Server([self.program, *options], folder / "log", self.environ)
-        self._server.wait_until(lambda: "Waiting for connections" in self._server.log.read_text())
+        self._servers = []
+        self._start(folder, options)
+        self._create_root()
+
+    def start_replica_set(self, members):
+        """Replace the server by a set without TLS. The first member has the shop's port."""
+        self.close()
+        key = self.folder / "key"
+        key.touch(0o600)
+        key.write_text(self.password)
+        for member in members:
+            port = member.partition(":")[2]
+            folder = self.folder / port
+            folder.mkdir()
+            options = [f"--dbpath={folder}", f"--bind_ip={HOST}", f"--port={port}"]
+            self._start(folder, [*options, "--nounixsocket", "--replSet=rs", f"--keyFile={key}"])
+        with pymongo.MongoClient(HOST, self.port, directConnection=True) as client:
+            listed = [{"_id": number, "host": host} for number, host in enumerate(members)]
+            client.admin.command("replSetInitiate", {"_id": "rs", "members": listed})
+        self.client = f"mongosh --host rs/{','.join(members)} --file login.js"
+        self._create_root()
+        self.create_schema()
+
+    def _start(self, folder, options):
+        server = Server([self.program, *options], folder / "log", self.environ)
+        self._servers.append(server)
+        server.wait_until(lambda: "Waiting for connections" in server.log.read_text())
+
+    def _create_root(self):
         with pymongo.MongoClient(HOST, self.port) as client:
             client.admin.command("createUser", "root", pwd=self.password, roles=["root"])
         self._root = f"mongodb://root:{self.password}@{HOST}:{self.port}/?authSource=admin"
 
     def _prepare_shell(self):
         self.environ |= {"PATH": f"{_PROGRAMS}:{self.environ['PATH']}", "PORT": str(self.port)}
+        self.environ["NODE_COMPILE_CACHE"] = str(self.folder.parent / "node-cache")
         settings = self.folder / ".mongodb/mongosh/config"
         settings.parent.mkdir(parents=True, exist_ok=True)
         settings.write_text(json.dumps(_OFFLINE))
@@ -46,7 +74,12 @@ class MongoShop(Shop):
         (self.folder / "login.js").write_text(login)
 
     def close(self):
-        self._server.kill()
+        while self._servers:
+            self._servers.pop().kill()
+
+    def execute(self, *command, database=DATABASE, **fields):
+        with pymongo.MongoClient(self._root) as client:
+            return client[database].command(*command, **fields)
 
     def create_schema(self):
         with pymongo.MongoClient(self._root) as client:
@@ -66,6 +99,9 @@ class MongoShop(Shop):
             client.close()
             raise
         return client
+
+    def connect_by(self, dsn):
+        return pymongo.MongoClient(dsn)
 
     def request(self, connection):
         connection[DATABASE].orders.insert_one({})

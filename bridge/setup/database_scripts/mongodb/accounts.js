@@ -1,8 +1,3 @@
-// Vault's users get their rights through one role. An existing one keeps what was added to it.
-if (!app.getRole("@owner@")) {
-  app.createRole({role: "@owner@", privileges: [], roles: ["readWrite", "dbAdmin"]});
-}
-
 // Vault's own account manages the users of this one database, and rotates its own password.
 if (!admin.getRole("@admin@")) {
   admin.createRole({role: "@admin@", privileges: [], roles: []});

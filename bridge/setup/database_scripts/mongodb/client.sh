@@ -4,10 +4,13 @@
 javascript() {
   {
     echo 'const app = db.getSiblingDB("@database@"), admin = db.getSiblingDB("admin");'
+    # The creation statement that Vault's role has. It is passed as data, so that nothing in it can run.
+    printf 'const [stored] = JSON.parse(Buffer.from("%s", "hex").toString());\n' \
+      "$(printf %s "${creation:-[]}" | od -An -v -tx1 | tr -d ' \n')"
     cat
   } | client --quiet --norc --file /dev/stdin
 }
 with_password() { printf 'const password = "%s";\n' "$password"; "$@"; }
 
 is_our_connection() { [ "$present_admin" = '@admin@' ] && contains "$present_url" mongodb; }
-is_our_role() { contains "$creation" '{"role": "@owner@", "db": "@database@"}'; }
+is_our_role() { contains "$(printf %s "$creation" | tr -d ' ')" '{"role":"@owner@","db":"@database@"}'; }

@@ -9,15 +9,39 @@ url="mongodb://{{username}}:{{password}}@@address@/admin$query"
 ca_field=${ca:+tls_ca=@$ca}
 refused_login='AuthenticationFailed'
 
-accounts_statements() {
+survey_statements() {
   cat <<'STATEMENTS'
-@include accounts.js@
+@include survey.js@
 STATEMENTS
 }
 
-stays_statements() {
+# mongosh starts slowly, so one call finds all that the script says about the server.
+findings_statements() {
   cat <<'STATEMENTS'
+const say = (list, line) => print(`${list} ${line}`);
+@include refusals.js@
+@include moves.js@
 @include stays.js@
+@include former_login.js@
+STATEMENTS
+}
+findings() { sed -n "s/^$1 //p" "$work/findings"; }
+
+grants_statements() {
+  cat <<'STATEMENTS'
+@include grants.js@
+STATEMENTS
+}
+
+rights_statements() {
+  cat <<'STATEMENTS'
+@include rights.js@
+STATEMENTS
+}
+
+accounts_statements() {
+  cat <<'STATEMENTS'
+@include accounts.js@
 STATEMENTS
 }
 
@@ -28,8 +52,8 @@ STATEMENTS
 }
 
 creation_statements() {
-  cat <<'STATEMENTS'
-@include creation.jsonc@
+  surveyed cat <<'STATEMENTS'
+@include creation.js@
 STATEMENTS
 }
 
@@ -39,25 +63,91 @@ revocation_statements() {
 STATEMENTS
 }
 
-check_database() {
-  found=$(echo 'print(Boolean(app.getUser("@user@") || admin.getUser("@user@") || app.getRole("@owner@")))' | javascript)
-  "$is_repair" || contains "$found" true ||
-    refuse "The user @user@ exists neither in @database@ nor in admin: correct --user."
+surveyed() { { survey_statements; "$@"; } | javascript; }
+
+# A driver asks a replica set for its members, and then uses their own names. Behind a published
+# port, Vault cannot reach those.
+read_replica_set() {
+  echo 'const hello = db.hello();
+    print([hello.isWritablePrimary, hello.setName, hello.hosts].join(" "));' | javascript >"$work/hello"
+  read -r is_primary replica_set members <"$work/hello"
+  [ "$is_primary" = true ] || refuse "The client has not reached the primary: give it --host $replica_set/$members"
+  topology=''
+  [ -n "$replica_set" ] || return 0
+  if has_this_address; then  # an existing connection keeps its way
+    topology=$(printf %s "$present_url" | grep -Eo '&(replicaSet|directConnection)=[^&]*' | tr -d '\n')
+    contains "$present_url" "$url" || url=$url$topology
+  else
+    topology='&directConnection=true'
+    if contains '@address@' , || contains ",$members," ',@address@,' && contains "$members" ,; then
+      topology="&replicaSet=$replica_set"
+    fi
+    url=$url$topology
+  fi
+  query=$query$topology
 }
 
-list_moves() { echo "no object: Vault's users get readWrite and dbAdmin on @database@, through the role @owner@"; }
-list_stays() { stays_statements | javascript; }
+check_database() {
+  read_replica_set
+  surveyed findings_statements >"$work/findings"
+  refusals=$(findings refusals)
+  [ -z "$refusals" ] || refuse "$refusals"
+}
+
+list_moves() { findings moves; }
+list_stays() { findings stays; }
+
+list_warnings() {
+  contains "$topology" directConnection=true && contains "$members" , || return 0
+  echo "Vault reaches one member of $replica_set, and can create and revoke users only while that is the primary" \
+    "=> let Vault reach all, print the script with --address $members, and run it with --new-address"
+}
+
+former_login() { findings login; }
+
+connection_advice() {
+  if grep -q certificate "$work/error"; then
+    echo "Give the server's CA as --ca. --tls require encrypts without verifying."
+  elif contains "$topology" replicaSet; then
+    echo "Vault must reach the members by the names that the replica set has for them: $members"
+  fi
+}
+
+# A client in a container lacks the file of --ca, so the proof encrypts without verifying.
+unverified_uri() {
+  encryption='tls=true&tlsAllowInvalidCertificates=true'
+  [ "$tls" != disable ] || encryption=tls=false
+  echo "mongodb://@address@/?$encryption$topology&serverSelectionTimeoutMS=10000"
+}
+
+try_address() {
+  javascript <<STATEMENTS
+const verified = "mongodb://@address@/$query${ca:+&tlsCAFile=$ca}&serverSelectionTimeoutMS=10000";
+const verifies = "$tls" === "verify-full" && (!"$ca" || require("fs").existsSync("$ca"));
+new Mongo(verifies ? verified : "$(unverified_uri)").getDB("admin").hello();
+STATEMENTS
+}
+
+grant_rights() { surveyed grants_statements; }
+compare_rights() { { echo "const login = '$login';"; rights_statements; } | surveyed cat; }
+why_no_login() {
+  surveyed echo 'if (group.inheritedAuthenticationRestrictions?.length) print("The authenticationRestrictions of @owner@ keep the client out.");'
+}
+
 create_accounts() { with_password accounts_statements | javascript; }
 move_objects() { :; }  # collections and views have no owner
 set_admin_password() { with_password echo 'admin.changeUserPassword("@admin@", password);' | javascript; }
 create_probe() { with_password echo "admin.createUser({user: '$probe', pwd: password, roles: []});" | javascript; }
 drop_probe() { echo "admin.dropUser('$probe');" | javascript; }
-outdated_fields() { :; }  # no release had a recipe
+outdated_fields() { echo creation_statements; }  # only its copy of the role's definition changes
+with_connection_fields() { "$@"; }
+login_advice() { :; }  # the server has no rules beside those of a user
+dsn_note() { :; }  # drivers agree on the parameters
 prepare_read() { :; }  # the session chooses its collection
 
 session() {
   {
-    echo "const login = '$login', seconds = $1, route = '$route', query = '$query';"
+    echo "const login = '$login', seconds = $1, route = '$route', uri = '$(unverified_uri)';"
     with_password session_statements
   } | javascript
 }

@@ -1,0 +1,10 @@
+// Prints the role's creation statement. "db" is the database in which a user is created, and which
+// it names when it logs in. Vault ignores "inPlaceOf" and "definition": a dump has no roles, so
+// this script brings @owner@ back from there.
+const statement = stored ?? {db: "@database@", roles: [here("@owner@"), ...wanted.elsewhere], inPlaceOf: "@user@"};
+const definition = {
+  roles: group.roles.map(role => role.role).sort().map(here),
+  privileges: group.privileges,
+  authenticationRestrictions: (group.authenticationRestrictions ?? []).flat(),
+};
+print(json({...statement, definition}));

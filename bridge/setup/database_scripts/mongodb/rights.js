@@ -1,0 +1,43 @@
+// Compares the privileges that the server reports for the present user and for Vault's.
+function covers(wide, narrow) {
+  if (wide.anyResource || json(wide) === json(narrow)) return true;
+  if (narrow.db === undefined || !["", narrow.db].includes(wide.db)) return false;
+  if ("system_buckets" in narrow) return ["", narrow.system_buckets].includes(wide.system_buckets);
+  return wide.collection === narrow.collection || wide.collection === "" && !narrow.collection.startsWith("system.");
+}
+
+function rightsOnlyOf(user, other) {
+  const lines = [];
+  for (const {resource, actions} of user.inheritedPrivileges) {
+    const shared = other.inheritedPrivileges.filter(each => covers(each.resource, resource)).flatMap(each => each.actions);
+    const own = actions.filter(action => !shared.includes(action) && !shared.includes("anyAction"));
+    const place = resource.db === undefined ? "the server" : `${resource.db || "*"}.${resource.collection || "*"}`;
+    if (own.length) lines.push(`on ${place}: ${own.join(", ")}`);
+  }
+  return lines.sort();
+}
+
+const restrictionsOf = user =>
+  [user.authenticationRestrictions ?? [], ...user.inheritedAuthenticationRestrictions ?? []].flat(2).map(each => json(each));
+
+if (!present?.roles.length) {
+  print("unknown @user@ is gone, or has no role.");
+} else {
+  const dynamic = app.getUser(login, inFull);
+  const remedy = `db.getSiblingDB("@database@").updateRole("@owner@", ${json(derive().definition)})` +
+    " // and check the roles in the creation_statements";
+  const report = (verdict, lines, advice) =>
+    lines.forEach((line, index) => print(`${verdict} ${line}${advice && index === lines.length - 1 ? ` => ${advice}` : ""}`));
+
+  const gained = rightsOnlyOf(dynamic, present);
+  // The server rewrites the addresses that a user inherits. The role has them as they were written.
+  const kept = [...restrictionsOf(dynamic), ...restrictionsOf(group)];
+  if (restrictionsOf(present).some(each => !kept.includes(each))) {
+    gained.push("logins that the authenticationRestrictions of @user@ forbid");
+  }
+  report(stored && !stored.inPlaceOf ? "wider" : "gained", gained, remedy);
+
+  let canBeGranted = true;
+  for (const role of present.roles) canBeGranted &&= isPassedWhole(role);
+  report("lost", rightsOnlyOf(present, dynamic), canBeGranted && remedy);
+}

@@ -1,0 +1,56 @@
+// Derives the rights of Vault's users from the present user. It only reads.
+const inFull = {showPrivileges: true, showAuthenticationRestrictions: true};
+const present = app.getUser("@user@", inFull) ?? admin.getUser("@user@", inFull);
+const group = app.getRole("@owner@", inFull);
+const json = JSON.stringify;
+const here = role => ({role, db: "@database@"});
+const describe = role => db.getSiblingDB(role.db).getRole(role.role, inFull);
+
+// With these actions, a credential could create a login that outlives its revocation.
+const managesUsers = action =>
+  /^((create|drop|view)(User|Role)|(grant|revoke)Role|change(Password|CustomData)|setAuthenticationRestriction|anyAction)$/.test(action);
+const isPassedWhole = role => !["admin", "config", "local"].includes(role.db) &&
+  !describe(role).inheritedPrivileges.some(privilege => privilege.actions.some(managesUsers));
+
+// The share of one database in the built-in roles that are not passed on whole.
+const shares = {
+  dbOwner: ["readWrite", "dbAdmin"], root: ["readWrite", "dbAdmin"],
+  readAnyDatabase: ["read"], readWriteAnyDatabase: ["readWrite"], dbAdminAnyDatabase: ["dbAdmin"],
+};
+
+function derive() {
+  const roles = [], privileges = [];
+  let restrictions = present.authenticationRestrictions ?? [];
+  const pending = [...present.roles];
+  for (const role of pending) {
+    if (isPassedWhole(role)) {
+      if (role.role !== "@owner@") roles.push(role);
+      continue;
+    }
+    const details = describe(role);
+    if (details.isBuiltin) {
+      const home = role.role === "dbOwner" ? role.db : "@database@";
+      for (const share of shares[role.role] ?? []) pending.push({role: share, db: home});
+      continue;
+    }
+    pending.push(...details.roles);
+    if (!restrictions.length) restrictions = details.authenticationRestrictions ?? [];
+    for (const {resource, actions} of details.privileges) {
+      const passed = actions.filter(action => !managesUsers(action));
+      if (!passed.length || !["", "@database@"].includes(resource.db)) continue;
+      privileges.push({resource: {...resource, db: "@database@"}, actions: passed});
+    }
+  }
+  // A role can only hold rights on its own database, so each user gets the others directly.
+  const own = roles.filter(role => role.db === "@database@");
+  return {
+    definition: {roles: own, privileges, authenticationRestrictions: restrictions.flat()},
+    elsewhere: roles.filter(role => role.db !== "@database@"),
+  };
+}
+
+// An existing role in Vault decides, since the application uses it. Release 0.5.0 stored no definition.
+const wanted = stored ? {
+  definition: stored.definition ?? {roles: shares.dbOwner.map(here), privileges: []},
+  elsewhere: stored.roles.filter(role => role.db && !["@database@", "admin"].includes(role.db)),
+} : present ? derive() : {elsewhere: []};
