@@ -13,13 +13,16 @@ _OPTIONS = (
     click.option(
         "--kind",
         required=True,
-        type=click.Choice(("postgresql", "mariadb", "mysql", "mongodb")),
-        help="The kind of server.",
+        type=click.Choice(("postgresql", "mariadb", "mysql", "mongodb", "postgres")),
+        help="The kind of server; `postgres` means `postgresql`.",
     ),
     click.option("--database", required=True, metavar="NAME", help="The application's database."),
     click.option("--user", metavar="NAME", help="Its present user; `setup` requires it."),
     click.option(
-        "--address", required=True, metavar="HOST[:PORT]", help="Where Vault reaches the server."
+        "--address",
+        required=True,
+        metavar="HOST[:PORT]",
+        help="Where Vault reaches the server; for a replica set of MongoDB, a list with commas.",
     ),
     click.option(
         "--tls",
@@ -36,7 +39,7 @@ _OPTIONS = (
     click.option(
         "--client",
         metavar="COMMAND",
-        help="The client, logged in as an administrator, as in `docker exec -i db psql -U admin`.",
+        help="The client, logged in as an administrator, as in `psql -h db -U admin`.",
     ),
     click.option(
         "--name",
@@ -69,8 +72,8 @@ def setup(options: Options, /, **given: Any) -> None:
     """Print the script that lets Vault create the users of a database.
 
     The command changes nothing, and needs no login. Review the script, and run it with `sh` as an
-    administrator of Vault and of the database. `sh FILE --dry-run` lists what would move and what
-    would stay behind.
+    administrator of Vault and of the database. `sh FILE --dry-run` lists what would change, and
+    tests the address. Vault's users get the rights of `--user`, so give each user its own `--name`.
 
     The application keeps working throughout. The script proves a credential and its revocation,
     and prints the entry for the configuration. Run it again after an error or a restore.
@@ -98,6 +101,8 @@ def _print_script(
     from bridge.setup.database_scripts.options import ScriptOptions
     from bridge.setup.database_scripts.script import database_script
 
+    if given["kind"] == "postgres":
+        given["kind"] = "postgresql"
     if given["name"] is None:
         given["name"] = given["database"]
     script = database_script(action, ScriptOptions(**given))

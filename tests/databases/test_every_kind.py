@@ -123,3 +123,21 @@ def test_a_password_that_the_server_refuses_is_replaced(shop, vault):
     shop.script("setup")
     assert shop.accounts() == accounts
     assert vault.call("LIST", "database/config")["data"]["keys"] == [DATABASE]
+
+
+@every_kind
+def test_the_dry_run_tests_the_address_and_the_client(shop):
+    nowhere = f"--address 127.0.0.1:{free_port()}"
+    output = shop.script("setup", "--dry-run")
+    assert "Not tested: whether Vault reaches" in output
+    assert "WARNING" not in output
+    assert "cannot connect" in shop.script("setup", "--dry-run", options=nowhere)
+
+    shop.sh(re.search("vault secrets enable .*", output)[0])
+    assert "Tested: Vault reaches" in shop.script("setup", "--dry-run")
+    shop.script("setup", "--dry-run", code=3, options=nowhere)
+    assert "--tls require" in shop.script("setup", "--dry-run", code=3, options="--tls verify-full")
+    shop.sh("vault list database/config", code=2)
+
+    shop.client = f"sh -c '{shop.client}'"
+    assert "drops the arguments" in shop.script("setup", code=3)

@@ -12,17 +12,6 @@
 tls='@tls@'
 ca='@ca@'
 
-with_connection_fields() { "$@"; }
-connection_advice() { :; }
-login_advice() { :; }
-try_address() { :; }
-grant_rights() { :; }
-compare_rights() { :; }
-former_login() { :; }
-list_warnings() { :; }
-why_no_login() { :; }
-dsn_note() { :; }
-
 @include setup_steps.sh@
 
 # --- Vault ---
@@ -99,9 +88,9 @@ test_address() {
 
 vault_logs_in() {
   [ -n "$details" ] || set -- "$@" "allowed_roles=$name"
-  # The time in a user's name finds its lease, and the hash tells long names apart. MySQL allows 32 characters.
+  # The time in a user's name finds its lease. MySQL allows 32 characters.
   contains "$details" username_template: ||
-    set -- "$@" 'username_template=v-{{.RoleName | truncate 8}}-{{.RoleName | sha256 | truncate 4}}{{random 6}}-{{unix_time}}'
+    set -- "$@" 'username_template=v-{{.RoleName | truncate 8}}-{{random 10}}-{{unix_time}}'
   write_connection "$name" '@admin@' "$@"
 }
 
@@ -168,8 +157,8 @@ open_session() {
 # A socket or a trusted host may need no password, and then shows nothing about the application's login.
 prove_login() {
   route=address
+  (make_password; session 0) >"$work/wrong" 2>&1 || true
   if open_session; then
-    (make_password; session 0) >"$work/wrong" 2>&1 || true
     if grep -q '^proof:in' "$work/wrong"; then
       unproved_login="At @address@, the server lets the client in with any password."
     else
