@@ -39,5 +39,8 @@ if (!present?.roles.length) {
 
   let canBeGranted = true;
   for (const role of present.roles) canBeGranted &&= isPassedWhole(role);
-  report("lost", rightsOnlyOf(present, dynamic), canBeGranted && remedy);
+  // An administrator has hundreds of server-wide actions. Their roles are listed instead.
+  const onData = present.inheritedPrivileges.filter(({resource}) =>
+    ![undefined, "admin", "config", "local"].includes(resource.db) && !resource.collection?.startsWith("system."));
+  report("lost", rightsOnlyOf({inheritedPrivileges: onData}, dynamic), canBeGranted && remedy);
 }
