@@ -1369,3 +1369,32 @@ def test_an_alias_that_was_removed_between_repeated_losses_returns():
     model.events_are_lost(seconds=1)
     model.teardown()
     assert trace.recovered.aliases.get("db") in trace.recovered.valid
+
+
+def test_a_proven_alias_does_not_follow_a_service_back_to_an_unproven_version():
+    model = Deploys()
+    model.begin(
+        actions=("pause", "pause", "pause"),
+        replicas=(3, 2, 2),
+        in_flight=2,
+        everybody=False,
+        lags=False,
+        keep=1,
+        waves=(),
+        verified=True,
+        settle=3.0,
+        holds_drift=False,
+        failing="health stop",
+    )
+    model.deadlines_are_suspended()
+    model.a_rotation_that_cannot_be_started(name="c", times=1)
+    model.rolled_back_by_hand(name="a")
+    model.rolled_back_to(name="db", back=1)
+    model.rotate(path="key", kind="good")
+    model.gone(path="db", again=False)
+    model.all_are_cured()
+    model.an_image_goes_missing(name="a")
+    model.a_late_crash(path="db", after=3, seconds=14)
+    model.time_passes(times=4)
+    model.all_deployed_again_after_a_rollback(path="db", replicas=1, same=True)
+    assert [file.write.number for file in model.ledger.aliases() if file.name == "db"] == [1]

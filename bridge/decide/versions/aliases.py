@@ -59,12 +59,20 @@ def aliases_of(
     urgent = bool(missing) or (held is not None and _is_harmful(held, target))
     due = _due_version(target, held, partly_proved, context, urgent=urgent)
     returned_to = _returned_to(target, swarm)
-    if returned_to and (due is None or due.order < returned_to.order):
+    if returned_to and _is_better(returned_to, due):
         # The next deploy would bring back the value on which a service has just failed.
         due = returned_to
         urgent = True
     aliases = Aliases(present=present, missing=missing, held=held, urgent=urgent, due=due)
     return _with_changes(aliases, due, target, context) if due else aliases
+
+
+def _is_better(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
+    if due is None:
+        return True
+    if due.good and not due.quarantined and not returned_to.good:
+        return False  # no deploy gets an unproven version in place of one that has not failed
+    return due.order < returned_to.order
 
 
 def _returned_to(target: Target, swarm: SwarmView) -> SecretVersion | None:
