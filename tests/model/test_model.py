@@ -17,12 +17,13 @@ from bridge.model.cycle.world import World
 from bridge.model.stored.marks import FAILURES, By
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import moment
 from bridge.model.versions.names import state_config_name
 from bridge.sources.kv.source import KvPath
 from tests.model.bench import LONGEST_WORK, is_being_updated
 from tests.model.claims import Claims
 from tests.model.machine import BAD, CANARY, NAMES, TIMEOUT
-from tests.model.promises import held_by, ids
+from tests.model.promises import QUIET_MINUTE, held_by, ids
 from tests.model.releases import BrokenReleases
 from tests.model.runs import in_batches, run, run_batch
 from tests.model.withdrawals import Withdrawals
@@ -94,8 +95,15 @@ class Model(Claims, Withdrawals):
             is_alone = len(after - before) == 1 or self.has_failed_on_all(
                 service_id, before - after
             )
-            assert own is None or service_at_fault or is_alone
+            assert own is None or service_at_fault or is_alone or self.is_down(service_id)
             assert everywhere is None or (is_rollback and everywhere.by == By.FAILURE), everywhere
+
+    def is_down(self, service_id: str) -> bool:
+        """Return whether no task has stayed up on the present spec, and one has failed on it."""
+        raw = self.swarm.service(service_id)
+        starts = [moment(task["UpdatedAt"]) for task in self.up_to_date(raw)]
+        has_steady_task = any(self.clock() - start >= QUIET_MINUTE for start in starts)
+        return not has_steady_task and service_id in self.ledger.crashing()
 
     def has_failed_on_all(self, service_id: str, version_ids: frozenset[str]) -> bool:
         """Suspects that each replace a failed or unproven version can only be tried together."""

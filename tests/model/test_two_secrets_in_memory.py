@@ -151,7 +151,7 @@ def test_a_service_recovers_from_a_rollback_to_an_invalid_good_version(action: s
     assert pair.plan
     condition = pair.plan.conditions[0]
     assert condition.state == State.DEGRADED
-    assert "undo the rollback: `vault-bridge resume db`" in shown(pair.plan)
+    assert "`vault-bridge rollback db --to 2`" in shown(pair.plan)
     pair.comes("db", "newest")
     pair.comes("key", POISON)
     stays, blamed = pair.rests()
