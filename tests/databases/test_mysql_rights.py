@@ -106,6 +106,7 @@ def test_roles_pass_on_without_their_rights_over_the_server(shop, issue, allowed
     shop.execute("revoke create user on *.* from inner_role")
     shop.sh(f"vault write {_ROLE} creation_statements=''")
     assert "has the same rights" in shop.script("setup", options="--user app")
+    assert allowed(issue()[0]) == _READS
     shop.execute("drop role cleaner", "drop role outer_role")
     assert allowed(issue()[0]) == _READS
 

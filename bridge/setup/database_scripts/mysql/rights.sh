@@ -42,7 +42,9 @@ for privilege in 'DELETE HISTORY' 'SHOW CREATE ROUTINE'; do
 done
 has_wildcards=yes whole_database="\`@database_pattern@\`.*"
 ! is_on partial_revokes || has_wildcards='' whole_database="\`@database@\`.*"
-export database_rights has_wildcards
+has_roles=''
+[ "$server" != mysql ] || has_roles=$(ask "SELECT DISTINCT 'yes' FROM mysql.role_edges WHERE TO_USER = '@user@'")
+export database_rights has_wildcards has_roles
 tab=$(printf '\t')
 
 apply() {  # apply PROGRAM [FILE...]

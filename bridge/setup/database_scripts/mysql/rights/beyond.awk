@@ -15,5 +15,6 @@ $2 == "LOGIN" {
   right = without_column($2)
   if ((host, $2, $3) in held || (host, right, $3) in held) next
   if ($3 == "*.*" && (host, "ALL PRIVILEGES", $3) in held) next
+  if ((host, right, "`" unescaped(schema_of($3)) "`.*") in held) next
   if (is_on_database($3) || !((host, right, all_of(schema_of($3))) in held)) print
 }

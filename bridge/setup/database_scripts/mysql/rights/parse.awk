@@ -76,7 +76,8 @@ mask ~ /^(GRANT|REVOKE) / && match(mask, / (TO|FROM) /) {
   target = substr($0, on + 4, to - on - 4)
   if (match(target, /[A-Za-z0-9_]+[.]/) && substr(target, 1, RSTART) !~ /`/)
     target = substr(target, 1, RSTART - 1) "`" substr(target, RSTART, RLENGTH - 1) "`" substr(target, RSTART + RLENGTH - 1)
-  if (target == "`" database "`.*") target = whole_database  # its `_` was not meant as a wildcard
+  # The `_` of the database's name was not meant as a wildcard. But on MySQL, a grant in another spelling would hide a role's.
+  if (target == "`" database "`.*" && !ENVIRON["has_roles"]) target = whole_database
   prefix = mask ~ /^REVOKE/ ? "NOT " : ""
   for (n = split_list(substr($0, 7, on - 7), listed); n > 0; n--) print_privilege(prefix, listed[n], target)
   if (mask ~ / WITH GRANT OPTION/) print host, "GRANT OPTION", target
