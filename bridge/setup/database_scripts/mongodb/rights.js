@@ -25,7 +25,7 @@ if (!present?.roles.length) {
 } else {
   const dynamic = app.getUser(login, inFull);
   const remedy = `db.getSiblingDB("@database@").updateRole("@owner@", ${json(derive().definition)})` +
-    " // and check the roles in the creation_statements";
+    " // check the roles in the creation_statements too, and run this script again";
   const report = (verdict, lines, advice) =>
     lines.forEach((line, index) => print(`${verdict} ${line}${advice && index === lines.length - 1 ? ` => ${advice}` : ""}`));
 
@@ -41,6 +41,6 @@ if (!present?.roles.length) {
   for (const role of present.roles) canBeGranted &&= isPassedWhole(role);
   // An administrator has hundreds of server-wide actions. Their roles are listed instead.
   const onData = present.inheritedPrivileges.filter(({resource}) =>
-    ![undefined, "admin", "config", "local"].includes(resource.db) && !resource.collection?.startsWith("system."));
+    ![undefined, "admin", "config", "local"].includes(resource.db) && !(resource.collection ?? "").startsWith("system."));
   report("lost", rightsOnlyOf({inheritedPrivileges: onData}, dynamic), canBeGranted && remedy);
 }
