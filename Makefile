@@ -214,6 +214,8 @@ bench: needs-servers ## Measure what the bridge costs, and that no request or lo
 	@echo
 	@$(BIN)/python -m tests.bench.recovery
 	@echo
+	@$(BIN)/python -m tests.bench.outages
+	@echo
 	@$(BIN)/python -m tests.bench.endurance
 
 docs: $(STAMP) ## Generate the reference pages
