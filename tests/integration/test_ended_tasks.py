@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import closing
+
 import pytest
 
 from bridge.errors import Exit
+from bridge.model.swarm.service import LATELY
 from tests.support.as_a_user import create_service, mount, tasks_in_state, use_defaults, wait
 from tests.support.images import docker
+from tests.support.lab import Lab
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
@@ -133,6 +138,11 @@ def test_an_outage_does_not_give_a_server_the_bake_of_a_worker(lab, after_an_out
     after_an_outage.wait_for("good", 75, version=3)
 
 
+def test_an_outage_excuses_no_stop_on_the_next_version(lab, after_an_outage):
+    assert_bad_value_is_rolled_back(lab)
+    assert 2 not in {line["version"] for line in after_an_outage.lines("unused")}
+
+
 def crashing(after):
     """Return a script that crashes some seconds after it has met an outage."""
     return f'trap "exit 0" TERM; until [ -e /flags/outage ]; do sleep 1; done; sleep {after}; false'
@@ -152,3 +162,30 @@ def test_status_knows_of_crashes_that_only_the_leader_has_seen(lab):
 
         assert lab.status(code=3)["key"]["reason"] == "ServiceUnhealthy"
         assert not bridge.lines("set_aside")
+
+
+@pytest.mark.timeout(1500)
+def test_an_engine_restart_does_not_revive_old_crashes(tmp_path, own_swarm, vault):
+    with closing(Lab(tmp_path, own_swarm, vault)) as lab:
+        bridge = start(lab, [IMAGE], crashing(after=1))
+        lab.rotate("key")
+        bridge.wait_for("good", version=2)
+        begin_outage(lab)
+        await_ends(lab, 2, "failed")
+        end_outage(lab)
+        time.sleep(LATELY + 10)  # nothing tells that the crashes have become old
+        lab.status(code=0)
+        (former,) = own_swarm.tasks(lab.name("api"))
+        earlier_lines = len(bridge.lines("state"))
+
+        own_swarm.restart()
+
+        eventually(lambda: any(t["ID"] != former["ID"] for t in own_swarm.tasks(lab.name("api"))))
+        # The service is really down until Swarm has replaced the task that the restart ended.
+        eventually(lambda: lab.status(code=None)["key"]["state"] == "Synced", 90)
+        eventually(lambda: bridge.lines("state")[-1]["state"] == "Synced", 90)
+        # Without a trigger, `wait` has only what the leader has published so far.
+        time.sleep(15)
+        wait(lab, "--until", "unused", "--timeout", "3m")
+        for line in bridge.lines("state")[earlier_lines:]:
+            assert line["state"] != "Degraded" or "0 of 1" in line["message"]

@@ -33,9 +33,9 @@ MOST_ON_HEALTHY = 3
 """Tries of one version that may stop healthy tasks, besides its rollout."""
 
 WITHOUT_VERDICT: Steps = (
+    Step("start the next try now", Command("retry"), when="the cause is over"),
+    Step("wait for that try", Wait()),
     *USUAL_STEPS[Reason.SERVICE_UNHEALTHY][:2],
-    Step("wait for the next try", Wait(), then=True),
-    Step("start it now", Command("retry")),
 )
 
 

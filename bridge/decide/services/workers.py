@@ -17,7 +17,7 @@ from bridge.decide.context import Context
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
-from bridge.model.swarm.task_history import EXITS, FAILURES, RECOVERED, Run, Slot, TaskHistory
+from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import moment
 
@@ -41,6 +41,9 @@ _OUTLASTING = 2
 
 _CLEARLY_LONGER = 1.25
 """The multiple of a service's runs by which an earlier uptime shows that they are new."""
+
+_SHORTEST_UPTIME = 30.0
+"""Seconds up to which no task counts as having stayed up."""
 
 _SAME_INCIDENT = 3600.0
 """Seconds after a rollout in which new exits of any service are put down to it."""
@@ -327,16 +330,16 @@ def _is_a_failing_server(
     if service.declared is not None or not longest:
         return False
     uptime = record.uptime if record else 0
-    outlasted_them = uptime > max(RECOVERED, _CLEARLY_LONGER * repeated)
-    one_is_long = longest > max(RECOVERED, _OUTLASTING * repeated)
+    clearly_longer = max(_SHORTEST_UPTIME, _CLEARLY_LONGER * repeated + LONGEST_RESTART)
     if service.serves:
-        return outlasted_them or one_is_long
+        return max(uptime, longest, up_for) > clearly_longer
 
     # Without a sign in the spec, it may be a worker whose runs vary with its load.
     if not repeated:
         return False
-    began_with_rollout = record is not None and now - moment(record.at) < _SAME_INCIDENT
-    return (outlasted_them and began_with_rollout) or (one_is_long and up_for > LATELY)
+    if record and now - moment(record.at) < _SAME_INCIDENT and uptime > clearly_longer:
+        return True
+    return longest > clearly_longer and up_for > LATELY
 
 
 def _longest_and_repeated(history: TaskHistory) -> tuple[float, float]:

@@ -163,6 +163,10 @@ class Slot:
                 matching.append(task)
         return sorted(matching, key=attrgetter("seen"))
 
+    def last_created_without(self, secret_ids: frozenset[str]) -> float:
+        """Return when the latest task that lacks any of some secrets was created; 0 without one."""
+        return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
+
     def runs(self, restart_delay: float) -> list[Run]:
         """Return the runs, oldest first, without those on nodes that are down."""
         if EXITS.isdisjoint(self.outcomes):
@@ -263,6 +267,10 @@ class TaskHistory:
         loops = []
         for slot in self.slots:
             failures = slot.ended(FAILURES, after=since, having=service.secret_ids)
+            if failures and service.update is None:
+                # A later write has cleared the update's time, but a task on other secrets dates it.
+                updated_at = slot.last_created_without(service.secret_ids)
+                failures = [task for task in failures if task.created >= updated_at]
             if len(failures) > 1:
                 loops.append(failures)
         if not loops:

@@ -152,3 +152,10 @@ def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash():
 
 def test_a_replaced_task_ends_after_its_successor_was_created():
     assert with_ends_dated([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10
+
+
+def test_crashes_before_an_update_are_no_loop_once_a_write_has_cleared_its_time():
+    between = replace(ended(100, state="shutdown"), secret_ids=frozenset({"id-db_v1"}))
+    tasks = [ended(210, **CRASH), ended(200, **CRASH), between, running(90)]
+    service = replace(API, update=None, update_started=0.0)
+    assert TaskHistory.of(service, tasks).loop_to_report(NOW) is None
