@@ -41,7 +41,7 @@ _STATEMENTS = (
     *("create schema x", "create table public.x ()", "create table public.x (); truncate x"),
     *("create role x", "show work_mem", "show search_path", "show application_name"),
     *("show shop.tenant", "select rolconnlimit from pg_roles where rolname = session_user"),
-    "set role none; delete from ledger",
+    *("show statement_timeout", "set role none; delete from ledger"),
 )
 
 
@@ -172,8 +172,18 @@ def test_a_revoked_right_stays_revoked_in_a_restore_without_owners(shop, issue):
 
 
 @weekly
+def test_an_administrators_tables_are_not_taken_for_a_restore(shop):
+    shop.execute("drop schema public cascade; create schema public")
+    shop.script("setup")
+    shop.execute(f'create table wages (); grant select on wages to "{USER}"')
+    assert "would gain DROP" in shop.script("setup", code=3)
+
+
+@weekly
 def test_the_setup_of_release_0_5_0_is_repaired_and_keeps_its_rights(shop, vault, issue):
     _add_rights(shop)
+    shop.execute(f'alter role "{USER}" connection limit 30')
+    shop.execute(f'alter role "{USER}" set statement_timeout = 90000')
     before = _outcomes(shop, shop.first_login)
     shop.set_up_by_release_0_5_0()
     added = """ALTER ROLE "{{name}}" SET lock_timeout = '7s'"""
@@ -186,7 +196,15 @@ def test_the_setup_of_release_0_5_0_is_repaired_and_keeps_its_rights(shop, vault
     with shop.connect(in_use) as connection, connection.transaction(force_rollback=True):
         connection.execute('delete from ledger; create table "Other, s".x ()')
     revoke()
-    shop.execute("".join(re.findall("REVOKE .*;", output)))
+    login, revoke = issue()
+    unlimited = _outcomes(shop, login)
+    assert unlimited["show work_mem"] == [("8MB",)]
+    assert unlimited["show statement_timeout"] == [("0",)]
+    revoke()
+    assert "ALTER POLICY but" in output
+    assert "CONNECTION LIMIT 30" in output
+    remedy = "(?:REVOKE|ALTER (?:POLICY|DEFAULT|ROLE .My)).*?;"
+    shop.execute("".join(re.findall(remedy, output)))
     group = f'"{DATABASE}_owner"'
     shop.execute(f"revoke update on ledger from {group}; grant update (sum) on ledger to {group}")
 

@@ -1,12 +1,16 @@
 -- The differences between the present user and :subject that a list of rights does not show.
 
 -- The value of a custom setting may be a key of the application, so it is not shown.
-SELECT format('lost the setting %1$s => as a superuser: ALTER ROLE %2$I SET %1$s = ...; and run the script again.'
-  ' Before PostgreSQL 15, set it for the database', key, :'group')
+SELECT format('lost the setting %1$s => as a superuser: ALTER ROLE %2$I SET %1$s = %3$s; and run the script again.'
+  ' Before PostgreSQL 15, a custom one must be set for the database', key, :'group',
+  CASE WHEN key ~ :'limiting_key' THEN quote_literal(min(value) FILTER (WHERE setrole = :present)) ELSE '...' END)
 FROM :settings WHERE setrole IN (:present, to_regrole(quote_ident(:'subject')))
   AND (key, value) NOT IN (SELECT key, value FROM :settings WHERE setrole = 0) GROUP BY key
 HAVING bool_or(setrole = :present) AND (count(*) = 1 OR count(DISTINCT value) > 1
   AND NOT (key = 'search_path' AND to_regnamespace('"@user@"') IS NOT NULL));
+
+SELECT format('wider no connection limit => ALTER ROLE %I CONNECTION LIMIT %s;', :'group', rolconnlimit) FROM pg_roles
+WHERE oid = :present AND rolconnlimit > 0 AND (SELECT rolconnlimit < 0 FROM pg_roles WHERE rolname = :'subject');
 
 :survey SELECT format('lost possibly the rows that %s selects by the user''s name', what) FROM by_name;
 

@@ -2,10 +2,17 @@
 -- on the group itself. Here {{group}} stands for the source, and {{name}} for the target.
 \if :copies
 BEGIN;
+SELECT rolconnlimit AS own_limit, ARRAY(SELECT key FROM :settings WHERE setrole = :owner) AS own_keys
+FROM pg_roles WHERE oid = :owner \gset
 SELECT format('ALTER ROLE %I RESET %I', :'group', key) FROM :settings WHERE setrole IN (:present, :owner)
-GROUP BY key HAVING count(DISTINCT value) > 1 \gexec
+GROUP BY key HAVING count(DISTINCT value) > 1 AND NOT (:'adds_no_limit' AND key ~ :'limiting_key') \gexec
 SELECT format('ALTER ROLE %I CONNECTION LIMIT -1', :'group') FROM pg_roles WHERE oid = :present AND rolconnlimit > 0 \gexec
 @include settings.sql@
+\if :adds_no_limit
+ALTER ROLE :"group" CONNECTION LIMIT :own_limit;
+SELECT format('ALTER ROLE %I RESET %I', :'group', key) FROM :settings
+WHERE setrole = :owner AND key ~ :'limiting_key' AND key <> ALL (:'own_keys') \gexec
+\endif
 SELECT format('ALTER ROLE %I RESET role', :'group') WHERE :'way' <> 'act' \gexec
 
 -- "$user" in the default search_path would no longer find the schema of the user's name.

@@ -15,6 +15,16 @@ SELECT format('Neither @user@ nor @owner@ owns a table here. After a restore, le
   string_agg(DISTINCT pg_get_userbyid(relowner), ', '))
 FROM :tables WHERE :'way' = 'move' AND NOT :'super' HAVING NOT bool_or(relowner IN (:old, :owner));
 
+-- A dump names an owner's own rights only if it has given some up. Other grants show another owner.
+SELECT format('%I owns all tables, as after a restore without owners, but the application has only grants on %s, and would gain DROP.'
+  ' If the application owns no table, print the script with another --name. After a restore, first give it its own objects,'
+  ' as in ALTER TABLE ... OWNER TO "@user@", or restore with --no-acl if all are its own.', current_user, min(name))
+FROM (SELECT oid::regclass::text AS name FROM :tables, aclexplode(relacl)
+  WHERE :'restored' AND relkind IN ('r', 'p') AND relowner = :me AND grantee <> 0 AND grantee IN (:present, :owner)
+  GROUP BY oid HAVING NOT bool_or(is_grantable) AND (NOT bool_or(privilege_type = 'TRIGGER')
+    OR array_agg(privilege_type) @> '{INSERT,UPDATE,DELETE,TRUNCATE}')) AS granted
+HAVING count(*) > 0;
+
 -- Without a label, a user outside the group is either retired from it, or another application's.
 SELECT format('The group %I has the rights of another user than @user@, and the two would share all their rights.'
   ' Give @user@ a role of its own: print the script with another --name.', :'group')

@@ -51,6 +51,9 @@ SELECT :owner <> 0 AND coalesce(shobj_description(:owner, 'pg_authid'), '') !~ '
 SELECT EXISTS (SELECT FROM pg_roles WHERE oid = :present
   AND (NOT :has_role OR rolcanlogin AND (:'linked' OR :owner = 0))) AS copies \gset
 
+-- The application has run on such a role without the user's limits, so they are listed and not copied.
+SELECT :has_role AND :'unlabelled' AS adds_no_limit, '_(timeout|limit|read_only)$' AS limiting_key \gset
+
 -- A restore without owners gives everything to the administrator, who is then the former owner.
 -- If such a repair has stopped halfway, the grant option of the group marks what is left.
 SELECT :is_repair AND :'way' = 'move' AND :me <> :present AND (
@@ -89,7 +92,8 @@ WITH owned AS (
     SELECT format('the right %s on %s', privilege, target),
       format('GRANT %s ON %s TO %I%s;', privilege, target, :'group',
         CASE WHEN bool_or(is_grantable AND grantee = :present) THEN ' WITH GRANT OPTION' END),
-      pg_has_role(owner, 'USAGE')
+      pg_has_role(owner, 'USAGE') AND NOT (:'adds_no_limit' AND target IN (SELECT polrelid::regclass::text
+        FROM pg_policy WHERE NOT polpermissive AND :present = ANY (polroles) AND :owner <> ALL (polroles)))
     FROM (SELECT privilege_type, target, grantee, is_grantable, owner FROM :grantable, aclexplode(acl)
       UNION SELECT format('%s (%I)', privilege_type, attname), oid::regclass::text, grantee, is_grantable, relowner
         FROM pg_attribute JOIN pg_class ON oid = attrelid, aclexplode(attacl) WHERE NOT attisdropped
@@ -109,7 +113,8 @@ WITH owned AS (
 
     UNION SELECT format('the row security policy %I on %s', polname, polrelid::regclass),
       format('ALTER POLICY %I ON %s TO %s, %I;', polname, polrelid::regclass, array_to_string(polroles::regrole[], ', '), :'group'),
-      relowner = :old OR pg_has_role(relowner, 'USAGE')
+      (relowner = :old OR pg_has_role(relowner, 'USAGE')) AND NOT (:'adds_no_limit' AND polrelid IN (SELECT polrelid
+        FROM pg_policy WHERE NOT polpermissive AND :present = ANY (polroles) AND :owner <> ALL (polroles)))
     FROM pg_policy JOIN pg_class ON pg_class.oid = polrelid WHERE :present = ANY (polroles) AND :owner <> ALL (polroles)
 
     UNION SELECT format('the user mapping for %I', srvname),
@@ -129,7 +134,8 @@ WITH owned AS (
     GROUP BY defaclnamespace, privilege_type, objects, giver, receiver HAVING bool_and(:present IN (defaclrole, grantee))
 
     UNION SELECT format('default privileges: no %s on new %s for %s', privilege_type, objects, receiver),
-      format('ALTER DEFAULT PRIVILEGES FOR ROLE %I REVOKE %s ON %s FROM %s;', :'group', privilege_type, objects, receiver), true
+      format('ALTER DEFAULT PRIVILEGES FOR ROLE %I REVOKE %s ON %s FROM %s;', :'group', privilege_type, objects, receiver),
+      NOT :'adds_no_limit'
     FROM pg_default_acl JOIN default_kinds ON letter = defaclobjtype::text,
       aclexplode(acldefault(replace(letter, 'S', 's')::"char", defaclrole)),
       coalesce(CASE WHEN grantee = 0 THEN 'PUBLIC' END, quote_ident(:'group')) AS receiver
