@@ -20,7 +20,8 @@ function rightsOnlyOf(user, other) {
 const restrictionsOf = user =>
   [user.authenticationRestrictions ?? [], ...user.inheritedAuthenticationRestrictions ?? []].flat(2).map(each => json(each));
 
-if (!present?.roles.length) {
+// mongosh does not cut an optional chain short.
+if (!present || !present.roles.length) {
   print("unknown @user@ is gone, or has no role.");
 } else {
   const dynamic = app.getUser(login, inFull);
