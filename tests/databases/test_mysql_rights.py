@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from tests.support.processes import free_port
 from tests.support.shops.mysql import run
 from tests.support.shops.shop import DATABASE, USER
 
@@ -199,9 +200,33 @@ def test_wide_rights_of_release_0_5_0_are_reported_and_mended_on_request(shop, i
     assert not shop.accepts(live)
 
 
-def test_a_role_of_release_0_5_0_can_leave_and_gets_the_rights_that_it_lacked(shop, issue, allowed):
+def test_a_role_of_release_0_5_0_can_leave_and_gains_nothing_unasked(shop, issue, allowed):
     shop.execute(f"grant select on other.* to '{USER}'")
     shop.set_up_by_release_0_5_0()
-    assert allowed(_leave(shop)) == allowed(issue()[0])
-    assert "WARNING" not in shop.script("setup")
-    assert allowed(issue()[0]) == allowed(shop.first_login)
+    static = _leave(shop)
+    assert allowed(static) == allowed(issue()[0])
+    shop.execute(f"revoke all privileges, grant option from '{static[0]}'")
+    shop.execute(f"grant select on `{DATABASE}`.* to '{static[0]}'")
+    password = shop.script("leave", "--new-password 2>/dev/null").strip()
+    assert allowed((static[0], password)) == _READS
+
+    assert "lack:\n  SELECT on `other`" in shop.script("setup")
+    assert _ELSEWHERE not in allowed(issue()[0])
+
+
+def test_a_reader_is_neither_widened_nor_shut_out(shop, issue):
+    """It has a hidden wildcard grant, a view of a missing namesake, and later the image's grant."""
+    login = shop.add_user("app", "select on *", "all on `%`.*")
+    shop.execute(f"create definer = app@'127.0.0.1' view `{DATABASE}`.orphan as select 1")
+    shop.script("setup", options="--user app")
+    assert shop.allowed(login, _READS | _OWNS) == _READS
+
+    shop.execute(f"grant all on `{DATABASE}`.* to app")
+    shop.script("setup", options="--user app")
+    assert shop.allowed(issue()[0], _READS | _OWNS) == _READS
+
+    shop.port = free_port()
+    shop.start_anew()
+    shop.add_user("app", "all on *")
+    shop.script("setup", "--new-address", options="--user app --mount second")
+    assert shop.allowed(issue("second")[0], _READS | _OWNS) == _READS

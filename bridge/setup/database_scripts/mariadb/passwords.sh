@@ -33,5 +33,5 @@ ALTER USER \1@\2/" | sed '/^ALTER USER [^ ]*;$/d'
 create_user_by() {  # create_user_by STATEMENT_OF_THE_ROLE
   contains "$1" '.create_user(' || refuse "This script cannot repeat a statement of the role: $1" \
     "Create @static@ yourself, with the role's rights."
-  set_password 'CREATE USER IF NOT EXISTS' '@static@' "$(printf %s "$1" | cut -d"'" -f4)"
+  set_password 'CREATE USER' '@static@' "$(printf %s "$1" | cut -d"'" -f4)"
 }

@@ -6,5 +6,7 @@ SELECT DISTINCT account FROM (
 WHERE home = '@database@' AND account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user)
   AND CONVERT(account USING utf8mb4) REGEXP '^[-A-Za-z0-9_.@ ]+@[-A-Za-z0-9_.%:/]+$'
   AND (account = CONCAT('@user@', '@', SUBSTRING_INDEX(account, '@', -1))
+      -- A locked account for one host would shut out the logins of a working one for all hosts.
+      AND NOT EXISTS (SELECT 1 FROM mysql.user WHERE User = '@user@')
     OR account LIKE 'v-%' AND CONVERT(account USING utf8mb4) NOT REGEXP '-[A-Za-z0-9]{10}-[0-9]{10}@'
     OR LEFT(account, LOCATE('@', account) - 23) = CONCAT('v-', LEFT('@name@', 8)));

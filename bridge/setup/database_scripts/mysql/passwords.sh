@@ -5,6 +5,6 @@ set_password() {  # set_password 'CREATE USER' NAME [HOST [OPTIONS]]
 hash_passwords() { cat; }
 
 create_user_by() {  # create_user_by STATEMENT_OF_THE_ROLE
-  set -- "$(printf %s "$1" | sed "s/^CREATE USER '/CREATE USER IF NOT EXISTS '/")" '{{password}}'
+  set -- "$1" '{{password}}'
   ask_with_password "${1%%"$2"*}$password${1#*"$2"}"
 }

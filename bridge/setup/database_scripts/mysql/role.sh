@@ -14,8 +14,8 @@ read_stored_statements() {
   : >"$work/stored"
   if [ -n "$role_connection" ]; then
     statements_of creation_statements >"$work/stored"
-  elif "$is_repair" && [ ! -s "$work/of_user" ]; then
-    # The database has moved here without its users. The role of its former server has the rights.
+  elif "$is_repair"; then
+    # The database has moved here, where @user@ may be missing or new. The role of its former server has the rights.
     for engine in $engines; do
       statements_of creation_statements "${engine%/}" >"$work/other" 2>/dev/null || continue
       grep -qF -e "$origin" -e "GRANT ALL ON $whole_database TO" "$work/other" || continue
@@ -28,11 +28,14 @@ read_stored_statements() {
   apply parse stored >"$work/of_stored"
 }
 
-# Releases up to 0.5.0 granted fixed rights. Such a role is replaced if it is unedited, and nothing is lost by that.
+# Releases up to 0.5.0 granted fixed rights. Such a role is replaced if it is unedited, and no right is lost.
 can_replace_role() {
   [ -s "$work/stored" ] || return 0
   [ -z "$other_user" ] && [ -z "$(apply beyond passing of_stored)" ] || return 1
-  is_outdated_role || ! grep -qvxF -e "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';" \
+  ! is_outdated_role || return 0
+  # Nothing shows whose role it is, so it gets no further right unasked.
+  [ -z "$(apply beyond of_stored passing)" ] || return 1
+  ! grep -qvxF -e "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';" \
     -e "GRANT ALL ON $whole_database TO '{{name}}'@'%';" "$work/stored"
 }
 
@@ -60,8 +63,13 @@ plan_creation() {
 
 # The rights that @user@ has got since the last run, on the hosts that the role has.
 find_added_rights() {
+  # An image grants everything to the user that it recreates. The proof lists such rights as lost.
+  count=$(where of_user 'is_on_database(target) && reaches(target, database) && right in is_database_right' |
+    cut -f2 | sort -u | wc -l)
+  is_wanted=1
+  [ "$count" -lt "$(echo "$database_rights" | tr , '\n' | wc -l)" ] || is_wanted='!reaches(target, database)'
   apply beyond of_stored passing >"$work/lacking"
-  where lacking 'is_privilege(right) || right == "ROLE"' | grep -vxFf "$work/seen" | while read -r line; do
+  where lacking "is_privilege(right) && $is_wanted || right == \"ROLE\"" | grep -vxFf "$work/seen" | while read -r line; do
     if grep -qxF "${line%%"$tab"*}${tab}LOGIN$tab" "$work/of_stored"; then printf '%s\n' "$line"; fi
   done >"$work/added"
 }

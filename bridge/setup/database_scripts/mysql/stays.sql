@@ -1,7 +1,7 @@
 -- Lists what Vault's users do not get, as "what => remedy".
 SELECT CONCAT('the ', object, IF(is_missing, ' fails without', ' goes on running as'), ' its definer ', account, ' => ',
   IF(is_missing,
-    'run the script of the role that had this account, or create it with ACCOUNT LOCK and grant it its rights',
+    'run the script of the role that had this account, or define the object anew, or create the account with its rights',
     'never drop that account or its rights; retire it with ACCOUNT LOCK'))
 FROM (SELECT definers.*, account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user) AS is_missing FROM (
 @include definers.sql@
