@@ -139,7 +139,13 @@ def test_an_outage_does_not_give_a_server_the_bake_of_a_worker(lab, after_an_out
 
 
 def test_an_outage_excuses_no_stop_on_the_next_version(lab, after_an_outage):
-    assert_bad_value_is_rolled_back(lab)
+    """The service has just failed on v2, so only a second try gives the verdict."""
+    former = lab.swarm.read(lab.name("api"), "key")
+    lab.vault.write(lab.mount, "key", password="poison")
+    assert wait(lab, "--timeout", "4m", code=None)[0] in (Exit.HELD, Exit.ROLL_FAILED)
+    after_an_outage.wait_for("set_aside", 400, version=3, reason="RollFailed")
+    wait(lab, "--timeout", "4m", code=Exit.ROLL_FAILED)
+    eventually(lambda: lab.swarm.read(lab.name("api"), "key") == former)
     assert 2 not in {line["version"] for line in after_an_outage.lines("unused")}
 
 
