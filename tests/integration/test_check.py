@@ -168,6 +168,7 @@ def test_warnings_about_the_file_are_findings(lab: Lab) -> None:
 def test_risky_update_settings_are_reported(lab: Lab) -> None:
     health = {"Test": ["CMD", "true"], "Interval": 1_000_000_000}
     stop_first = {"Order": "stop-first"}
+    lab.settings(rollout={})  # the tests' short bake would get a warning of its own
     lab.service("good", replicas=2, Healthcheck=health, update=stop_first)
     lab.service("one", replicas=1, Healthcheck=health, update=stop_first)
     lab.service("ill", replicas=1)

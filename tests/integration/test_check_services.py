@@ -9,6 +9,7 @@ NOWHERE = {"Constraints": ["node.labels.none==1"]}
 
 def _service(lab, name, **fields):
     """Create a service without containers: `check` needs only its spec."""
+    lab.settings(rollout={})  # the tests' short bake would get a warning of its own
     lab.service(
         name, runs=False, placement=NOWHERE, Healthcheck={"Test": ["CMD", "true"]}, **fields
     )
@@ -86,7 +87,13 @@ def test_a_health_check_that_outlasts_the_timeout_is_reported(lab):
     lab.secret("db", {name: {} for name in checks})
     lab.settings(rollout={"timeout": "60s"})
     lab.rotate("db")
-    assert _warnings(lab).keys() == {"interval", "start"}
+    warnings = _warnings(lab)
+    assert {name for name in warnings if "may be set aside" in warnings[name]} == {
+        "interval",
+        "start",
+    }
+    # Each may also need longer to fail than the bake can last.
+    assert all("only the first probe" in warnings[name] for name in checks)
 
 
 def test_unlisted_services_whose_tasks_all_stop_at_once_are_reported(lab):
