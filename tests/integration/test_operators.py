@@ -186,7 +186,7 @@ def test_later_command_wins_and_rollback_skips_failed_versions(lab: Lab) -> None
     lab.cli("sync")
     assert "failed on" in lab.cli("rollback", name, "--to", "2")
     lab.cli("sync", code=5)
-    assert f"`vault-bridge resume {name}`" in lab.status(code=5)["db"]["to_do"]
+    assert f"`vault-bridge rollback {name} --to 3`" in lab.status(code=5)["db"]["to_do"]
     eventually(lambda: lab.swarm.read(lab.name("api"), "db") == [newer])
     assert "back to version 1" in lab.cli("rollback", name)
     lab.cli("sync", code=3)
