@@ -119,6 +119,7 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
         "to_do": "",
         "versions": [1],
         "unused": [],
+        "failing": [],
         "leases": [],
         "aliases": [],
         "overdue": False,
@@ -134,6 +135,7 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
                 "tasks_desired": 1,
                 "asked_by": "file",
                 "phase": "Idle",
+                "failure": None,
             }
         ],
     }
