@@ -40,7 +40,8 @@ def _entry_in(output):
 def _set_up(shop, vault):
     """Return the source of the entry that the script prints."""
     before = shop.accounts(), vault.get("sys/mounts")
-    assert "remedy" in shop.script("setup", "--dry-run")
+    stays = "to Vault's users:\n  nothing" if shop.kind == "postgresql" else "remedy"
+    assert stays in shop.script("setup", "--dry-run")
     assert (shop.accounts(), vault.get("sys/mounts")) == before
 
     with shop.long_report():
