@@ -308,6 +308,8 @@ def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
     service = rollout.service
     if service.declared is not None or not service.completed:
         return False
+    if verdict.crashed_before(rollout, changes):
+        return True  # the update may have met one of its failing attempts while that ran
     return all(change.record.untried or change.record.unhealthy for change in changes)
 
 

@@ -130,7 +130,8 @@ def _cure_may_be_waiting(failure: Failure, version: SecretVersion) -> bool:
         return False  # a version gets one try alone, and no more (I11)
     versions = rollout.bindings[version.secret].target.mirrors
     never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
-    if not (never_baked or _unhealthy_before(failure, version) or _crashed_before(failure)):
+    failed_before = _unhealthy_before(failure, version) or crashed_before(rollout, failure.changes)
+    if not (never_baked or failed_before):
         return False
     return _other_secret_waits(rollout, version)
 
@@ -147,11 +148,11 @@ def _unhealthy_before(failure: Failure, _: SecretVersion) -> bool:
     return any(change.record.unhealthy for change in failure.changes)
 
 
-def _crashed_before(failure: Failure) -> bool:
+def crashed_before(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
     """Return whether a task has lately crashed on the baseline: between crashes, all may be up."""
-    for change in failure.changes:
+    for change in changes:
         baseline, since = change.record.before_ids, moment(change.record.at) - RECOVERED
-        if baseline and any(failure.rollout.history.ended(CRASHES, after=since, having=baseline)):
+        if baseline and any(rollout.history.ended(CRASHES, after=since, having=baseline)):
             return True
     return False
 
