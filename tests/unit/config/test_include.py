@@ -125,7 +125,8 @@ def test_the_merged_file_loads_to_an_equal_configuration(
     files.write("conf.d/b.yaml", OTHER)
     wanted = files.load(**(environ or {}))
     text = written(one_file(str(files.main), environ))
-    assert ("bake: 30s" in text) == (environ is not None)
+    assert ("settle_max: 5m" in text) == (environ is not None)
+    assert "bake" not in text  # written out, it would no longer follow health checks
     files.write("bridge.yaml", text)
     reloaded = files.load()
     assert (reloaded.desired, reloaded.settings) == (wanted.desired, wanted.settings)
