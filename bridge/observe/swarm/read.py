@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import lru_cache, partial
 from sys import intern
 from typing import Any, TypeVar
 
@@ -480,17 +480,17 @@ def _service(raw: Json) -> Service | None:
         update_started=_seconds(status.get("StartedAt")),
         update_completed=_seconds(status.get("CompletedAt")),
         stops_first=config.get("Order") != "start-first",
-        monitor=(config.get("Monitor") or 0) / _NANO or _DEFAULT_MONITOR,
-        delay=(config.get("Delay") or 0) / _NANO,
+        monitor=_duration(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
+        delay=_duration(config.get("Delay") or 0),
         template=fingerprint(spec),
         frame=frame_of(spec),
         woken=labels.get(WOKEN, ""),
         written=_seconds(raw.get("UpdatedAt")),
-        setup=setup_of(spec),
+        setup=intern(setup_of(spec)),
         stack=labels.get(STACK, ""),
         asks=asks_of(labels),
         may_complete=restart == "on-failure" and not _is_server(spec),
-        restart_delay=policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO) / _NANO,
+        restart_delay=_duration(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
         always_restarts=_always_restarts(spec, restart),
         serves=_is_server(spec),
         unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
@@ -557,6 +557,12 @@ def _kind(spec: Json) -> Kind:
     if "ReplicatedJob" in mode or "GlobalJob" in mode:
         return Kind.JOB
     return Kind.GLOBAL if "Global" in mode else Kind.REPLICATED
+
+
+@lru_cache(maxsize=64)
+def _duration(nanoseconds: float) -> float:
+    """Return seconds, as one object for the many services that have the same setting."""
+    return nanoseconds / _NANO
 
 
 def _seconds(text: str | None) -> float:
