@@ -153,7 +153,7 @@ def test_a_failure_that_one_bridge_has_reported_recovers_under_the_next(
     lab: Lab, inbox: WebInbox
 ) -> None:
     """The alert that the first message opened is closed."""
-    lab.notify(f"json://{inbox.address}/hook", events=["failed", "recovered"])
+    lab.notify(f"json://{inbox.address}/hook", events=["failed", "recovered"], held_after="10m")
     lab.settings(rollout={"bake": "1s"})
     lab.secret("pw", {"api": {"target": "pw"}})
     lab.rotate("pw")
