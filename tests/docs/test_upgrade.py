@@ -134,7 +134,7 @@ def _running_images(site: Site) -> set[str]:
 
 def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
     _, newest, *_ = sections("CHANGELOG.md").values()
-    steps, *_ = blocks(newest)
+    (steps,) = blocks(newest)
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
