@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.terminal_theme import TerminalTheme
 from rich.text import Text
 
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.stored.marks import By, Quarantine, aside_label

@@ -12,7 +12,7 @@ from typing import Any
 
 from bridge.check.causes import refused_content
 from bridge.check.damage import DamageCheck
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.resolve import resolve
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.fields import text_of

@@ -15,8 +15,8 @@ from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
-from bridge.decide.inferred import infer_vault
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.resolve import resolve
 from bridge.decide.rollout.jobs import advice_for_held
 from bridge.decide.services.files import files_of
 from bridge.decide.services.workers import seems_a_worker

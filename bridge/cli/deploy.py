@@ -170,7 +170,7 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     from bridge.check import Level
     from bridge.check.folder_lists import POLLING
     from bridge.cli.check import findings_of, to_print
-    from bridge.decide.forecast import foresee
+    from bridge.decide.preview.forecast import foresee
     from bridge.report.findings import print_findings
     from bridge.report.status.plan import print_plan
     from bridge.sidecar.checks import excusing_database

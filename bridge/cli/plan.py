@@ -60,7 +60,7 @@ def plan(
     `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
     paths, which may take long.
     """
-    from bridge.decide.forecast import foresee
+    from bridge.decide.preview.forecast import foresee
     from bridge.model.cycle.plan_file import PlanFile
     from bridge.model.text.times import timestamp
     from bridge.report.status.exits import exit_code

@@ -143,7 +143,7 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
     Raises:
         ConfigError, SwarmUnreachable, NothingMirrored
     """
-    from bridge.decide.inferred import with_mirrored
+    from bridge.decide.inputs.inferred import with_mirrored
     from bridge.observe.swarm.read import look_at_swarm
     from bridge.servers.swarm import Swarm
     from bridge.setup.from_labels import chosen_instances, desired_from_labels

@@ -21,7 +21,7 @@ from bridge.model.stored.requests import Until
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.decide.expected import Expected
+    from bridge.decide.commands.expected import Expected
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan

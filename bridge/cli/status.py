@@ -148,8 +148,8 @@ class _Observation:
 def _observe(
     configuration: Configuration, *, ask_vault: bool = False, only_swarm: bool = False
 ) -> _Observation:
-    from bridge.decide.awaited import obstacle
-    from bridge.decide.unchecked import as_leader_reports
+    from bridge.decide.commands.awaited import obstacle
+    from bridge.decide.status.unchecked import as_leader_reports
     from bridge.leader.lease import holder_of
     from bridge.observe.swarm.read import look_at_swarm
     from bridge.operate.daemon_client import PATIENCE
@@ -235,7 +235,7 @@ def _print_json(observation: _Observation, name: str) -> None:
 def _print_text(
     observation: _Observation, name: str, out: Console, *, wide: bool, whole: bool
 ) -> None:
-    from bridge.decide.inferred import with_mirrored
+    from bridge.decide.inputs.inferred import with_mirrored
     from bridge.report.status.one_secret import print_one
     from bridge.report.status.origin import (
         has_leases,
@@ -334,7 +334,7 @@ def _plan_without_vault(
             reports are included.
     """
     from bridge.decide.cycle import decide
-    from bridge.decide.inferred import infer_vault
+    from bridge.decide.inputs.inferred import infer_vault
     from bridge.model.cycle.memory import Memory
     from bridge.model.cycle.world import World
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bridge.decide.aliases.stale_deploys import stale_deploys
+from bridge.decide.aliases.switch import switch_aliases
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import deadlines_of
 from bridge.decide.credentials.expiry import alarms_of
@@ -18,12 +20,10 @@ from bridge.decide.credentials.generations import (
     with_leases,
 )
 from bridge.decide.decision import Decision, total
-from bridge.decide.resolve import Asked, resolved
+from bridge.decide.inputs.resolve import Asked, resolved
 from bridge.decide.rollout.step import Services, move_services
-from bridge.decide.stale_deploys import stale_deploys
-from bridge.decide.summary import summarise
-from bridge.decide.switch import switch_aliases
-from bridge.decide.upkeep import keep_up
+from bridge.decide.rollout.upkeep import keep_up
+from bridge.decide.status.summary import summarise
 from bridge.decide.versions.choose import Versions, choose_versions, find_targets
 from bridge.decide.versions.operators import carry_out_wishes
 from bridge.decide.versions.refused_adoptions import with_revived_adoptions

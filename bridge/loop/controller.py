@@ -11,7 +11,12 @@ from dataclasses import replace
 from math import inf
 
 from bridge.config import Configuration
-from bridge.decide.cadence import ELECTION, EventPace, pause_after_cycle, pause_after_trouble
+from bridge.decide.next_cycle.cadence import (
+    ELECTION,
+    EventPace,
+    pause_after_cycle,
+    pause_after_trouble,
+)
 from bridge.errors import NO_ANSWER, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
 from bridge.evidence.auditor import Unwritten
 from bridge.health.endpoint import ask_view

@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from math import inf
 
-from bridge.decide.cadence import full_read_pause
 from bridge.decide.context import Context
-from bridge.decide.resolve import Asked, resolve
+from bridge.decide.inputs.resolve import Asked, resolve
+from bridge.decide.inputs.written_together import other_paths
+from bridge.decide.next_cycle.cadence import full_read_pause
 from bridge.decide.reuse.planner import Planner
-from bridge.decide.written_together import other_paths
 from bridge.loop.watch import Watch
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory, Outcome

@@ -10,12 +10,12 @@ from typing import Any, cast
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
-from bridge.decide.cadence import SECOND_LOOK
 from bridge.decide.credentials.outage import retired_by
 from bridge.decide.cycle import decide
-from bridge.decide.forecast import foresee
-from bridge.decide.only_planned import as_reviewed, only_planned
-from bridge.decide.unchecked import to_be_checked, with_unchecked
+from bridge.decide.next_cycle.cadence import SECOND_LOOK
+from bridge.decide.preview.forecast import foresee
+from bridge.decide.preview.only_planned import as_reviewed, only_planned
+from bridge.decide.status.unchecked import to_be_checked, with_unchecked
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
 from bridge.evidence.records import Author

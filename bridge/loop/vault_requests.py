@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from bridge.config import Configuration
-from bridge.decide.vault_requests import THROUGH_VAULT, BadRequest, dropped, unanswered
+from bridge.decide.commands.vault_requests import THROUGH_VAULT, BadRequest, dropped, unanswered
 from bridge.errors import VaultError, VaultRefused
 from bridge.loop.wiring import Wiring
 from bridge.model.reasons import Reason

@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from bridge.config import Configuration
-from bridge.decide.cadence import SECOND_LOOK
+from bridge.decide.commands.requested import path_of
 from bridge.decide.credentials.lifetimes import former_roles
-from bridge.decide.requested import path_of
-from bridge.decide.resolve import Asked, resolve
+from bridge.decide.inputs.resolve import Asked, resolve
+from bridge.decide.next_cycle.cadence import SECOND_LOOK
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.cycle.memory import Outcome, Result

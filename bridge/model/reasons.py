@@ -1,6 +1,6 @@
 """The states and reasons that appear in ``status`` and the log, and determine the exit code.
 
-``docs/reference/reasons.md`` explains each reason, and ``decide/advice`` has its next steps.
+``docs/reference/reasons.md`` explains each reason, and ``decide/status/advice`` has its next steps.
 """
 
 from __future__ import annotations

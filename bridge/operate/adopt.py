@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.trees import grow
+from bridge.decide.inputs.trees import grow
 from bridge.decide.versions.adoption import hand_made_aliases, in_the_way, made_for, never_adopted
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret

@@ -14,11 +14,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from bridge import __version__
-from bridge.decide.cadence import SECOND_LOOK
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.resolve import resolve
+from bridge.decide.next_cycle.cadence import SECOND_LOOK
+from bridge.decide.next_cycle.remember import remember
 from bridge.health.endpoint import ask_view
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.snapshot import Snapshot, read_memory, read_view, write_memory, write_view

@@ -8,13 +8,20 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from bridge.decide.awaited import Awaited, awaited, maybe_due, next_held_by, obstacle, unended
-from bridge.decide.cadence import ELECTION
+from bridge.decide.commands.awaited import (
+    Awaited,
+    awaited,
+    maybe_due,
+    next_held_by,
+    obstacle,
+    unended,
+)
+from bridge.decide.commands.expected import Expected
 from bridge.decide.cycle import decide
-from bridge.decide.expected import Expected
-from bridge.decide.inferred import infer_vault
-from bridge.decide.remember import remember
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.inputs.resolve import resolve
+from bridge.decide.next_cycle.cadence import ELECTION
+from bridge.decide.next_cycle.remember import remember
 from bridge.errors import NO_ANSWER, BridgeError, Exit
 from bridge.leader.lease import holder_of
 from bridge.model.configuration.desired import Desired

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from bridge.decide.requested import path_of
+from bridge.decide.commands.requested import path_of
 from bridge.errors import LoginRefused, SwarmError, VaultError, VaultUnreachable
 from bridge.leader.lease import holder_of
 from bridge.model.configuration.desired import Desired

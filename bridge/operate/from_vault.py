@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.inferred import without_vault
-from bridge.decide.requested import ApprovalRequest
-from bridge.decide.vault_requests import (
+from bridge.decide.commands.requested import ApprovalRequest
+from bridge.decide.commands.vault_requests import (
     BadRequest,
     VaultRequest,
     is_paused_since,
     require_not_overtaken,
     understand,
 )
+from bridge.decide.inputs.inferred import without_vault
 from bridge.model.advice.spelling import Spelling
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.requests import Approval

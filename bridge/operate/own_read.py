@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 from functools import partial
 
 from bridge.config import Configuration
-from bridge.decide.inferred import without_vault
+from bridge.decide.inputs.inferred import without_vault
 from bridge.errors import BridgeError
 from bridge.leader.lease import holder_of
 from bridge.model.stored.vault_reads import FreshPaths

@@ -13,15 +13,15 @@ from dataclasses import replace
 from typing import Any
 
 from bridge import encode
-from bridge.decide.expected import Expected
-from bridge.decide.inferred import without_vault
-from bridge.decide.requested import (
+from bridge.decide.commands.expected import Expected
+from bridge.decide.commands.requested import (
     ApprovalRequest,
     NotApproved,
     path_of,
     with_deletions,
 )
-from bridge.decide.trees import tree_of
+from bridge.decide.inputs.inferred import without_vault
+from bridge.decide.inputs.trees import tree_of
 from bridge.decide.versions.approvals import with_earlier
 from bridge.decide.versions.cautions import cautions, resumption, way_back, what_is_retried
 from bridge.decide.versions.commands import (

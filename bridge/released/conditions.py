@@ -10,12 +10,12 @@ from bridge.decide.credentials.deadlines import deadlines_of
 from bridge.decide.credentials.expiry import alarms_of
 from bridge.decide.credentials.stage import Generation
 from bridge.decide.decision import Decision
-from bridge.decide.plain_messages import with_plain_message
-from bridge.decide.refusals import obstructing_refusal, refusal_hold, stored_revocation_holds
 from bridge.decide.rollout.records import changed_at
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.status.conditions import build_condition, last_change
 from bridge.decide.status.findings import findings_of
+from bridge.decide.status.plain_messages import with_plain_message
+from bridge.decide.status.refusals import obstructing_refusal, refusal_hold, stored_revocation_holds
 from bridge.decide.status.services import service_condition, task_counts
 from bridge.decide.status.subject import Subject, User, users_of, users_without
 from bridge.decide.versions.target import Target

@@ -1,4 +1,4 @@
-"""The functions that worded remedies before ``decide.advice`` chose the steps."""
+"""The functions that worded remedies before ``decide.status.advice`` chose the steps."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.advice import next_steps, steps_for_unchecked
+from bridge.decide.status.advice import next_steps, steps_for_unchecked
 from bridge.model.advice.words import for_operators, in_words, linked
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason

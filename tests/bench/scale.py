@@ -20,7 +20,7 @@ import yaml
 from bridge.cli import GC_THRESHOLDS
 from bridge.config import load
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from bridge.config import load
-from bridge.decide import cadence
+from bridge.decide.next_cycle import cadence
 from bridge.loop.controller import Loop
 from tests.support.lab import Lab
 from tests.support.processes import PATIENCE

@@ -9,7 +9,7 @@ from typing import cast
 
 import pytest
 
-from bridge.decide import remember
+from bridge.decide.next_cycle import remember
 from bridge.loop.controller import Loop
 from tests.support.cluster import VaultCluster
 from tests.support.inbox import HangingInbox, WebInbox

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from bridge.decide.cycle import decide
-from bridge.decide.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from bridge.decide.advice import next_steps
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import (
     Content,

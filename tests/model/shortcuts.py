@@ -8,8 +8,8 @@ from dataclasses import fields, replace
 from typing import Any
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
-from bridge.decide.resolve import Asked
+from bridge.decide.inputs.resolve import Asked
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
 from bridge.decide.reuse.planner import Planner
 from bridge.decide.reuse.results import SecretResult

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.cli.wait.follow import conclusion, freed_values
-from bridge.decide.awaited import awaited
+from bridge.decide.commands.awaited import awaited
 from bridge.errors import Exit
 from bridge.report.status.exits import exit_code, outcome
 from bridge.report.vault_status.verdict import Goal, Result

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from bridge.decide.advice import next_steps
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State

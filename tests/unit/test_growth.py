@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.versions.prune import prune
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import Desired, Grant, Tree

@@ -16,8 +16,8 @@ from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import Decided, decide_in_steps
-from bridge.decide.remember import remember
-from bridge.decide.resolve import Asked
+from bridge.decide.inputs.resolve import Asked
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
 from bridge.decide.reuse.results import (
     SecretResult,

@@ -6,8 +6,6 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import leases_of_removed_entry
-from bridge.decide.lost_tasks import reason_and_message, tasks_left_behind
-from bridge.decide.plain_messages import with_plain_message
 from bridge.decide.status.advice_facts import (
     NO_ADVICE,
     advice_facts,
@@ -16,6 +14,8 @@ from bridge.decide.status.advice_facts import (
 )
 from bridge.decide.status.causes import cause_of, explained, shown_deadline
 from bridge.decide.status.findings import Findings
+from bridge.decide.status.lost_tasks import reason_and_message, tasks_left_behind
+from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.services import service_condition
 from bridge.decide.status.subject import Subject
 from bridge.decide.versions.overdue import oldest_running, running_content_created

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_IS_LOST, Context
 from bridge.decide.credentials.expiry import alarm_finding
-from bridge.decide.refusals import obstructing_refusal, refusal_hold
+from bridge.decide.status.refusals import obstructing_refusal, refusal_hold
 from bridge.decide.status.subject import Subject, User
 from bridge.decide.versions.prune import needed_by
 from bridge.decide.versions.target import Target

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from bridge.decide.lost_tasks import reason_and_message
-from bridge.decide.plain_messages import with_plain_message
 from bridge.decide.rollout.records import changed_at
+from bridge.decide.status.lost_tasks import reason_and_message
+from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.subject import User
 from bridge.model.cycle.conditions import ServiceCondition, ServiceFailure
 from bridge.model.cycle.findings import StatusFinding, leading, outranked

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, one_by_one
-from bridge.decide.trees import tree_of
+from bridge.decide.inputs.trees import tree_of
 from bridge.decide.versions.adoption import adoption, released
 from bridge.decide.versions.commands import (
     chosen,

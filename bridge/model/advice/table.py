@@ -1,6 +1,7 @@
 """The usual next steps for each reason that somebody acts on.
 
-``decide/advice.py`` picks those that help a secret. ``make docs`` writes them to the reference.
+``decide/status/advice.py`` picks those that help a secret. ``make docs`` writes them to the
+reference.
 """
 
 from __future__ import annotations

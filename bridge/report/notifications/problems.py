@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from math import inf
 
-from bridge.decide.cadence import ELECTION
+from bridge.decide.next_cycle.cadence import ELECTION
 from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.actions import Annotate, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold

@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from bridge.decide.forecast import is_change
+from bridge.decide.preview.forecast import is_change
 from bridge.encode import markdown, markdown_code
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.actions import Action

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from bridge import encode
-from bridge.decide.advice import next_steps, one_after_another, steps_for_unchecked
-from bridge.decide.vault_requests import FIELDS
+from bridge.decide.commands.vault_requests import FIELDS
+from bridge.decide.status.advice import next_steps, one_after_another, steps_for_unchecked
 from bridge.model.advice.step import (
     Command,
     ReplaceIssuer,

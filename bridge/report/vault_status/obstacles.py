@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from bridge.decide.advice import next_steps
 from bridge.decide.rollout.jobs import left_at_zero, steps_to_run
+from bridge.decide.status.advice import next_steps
 from bridge.decide.versions.choose import not_understood
 from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
 from bridge.decide.versions.use import (

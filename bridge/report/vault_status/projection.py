@@ -7,9 +7,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.awaited import secrets_with_pending_step
+from bridge.decide.commands.awaited import secrets_with_pending_step
 from bridge.decide.credentials.due import rotation_request
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.resolve import resolve
 from bridge.decide.versions.leftovers import alias_removal, leftover_aliases
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.settings import RequestSettings

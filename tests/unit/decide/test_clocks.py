@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, Tend, TendGeneration
 from bridge.model.cycle.memory import Memory

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.awaited import next_held_by, obstacle
+from bridge.decide.commands.awaited import next_held_by, obstacle
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.advice import next_steps
 from bridge.decide.cycle import decide
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.words import in_words
 from bridge.model.configuration.desired import (
     Content,

@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from bridge.config import Configuration
-from bridge.decide.cadence import EVENT_GAP, EVENT_LEEWAY
+from bridge.decide.next_cycle.cadence import EVENT_GAP, EVENT_LEEWAY
 from bridge.loop import controller
 from bridge.loop.controller import Loop
 from bridge.loop.reconcile import Step

@@ -11,8 +11,8 @@ from typing import Any, cast
 import pytest
 
 from bridge.config import Configuration
-from bridge.decide.cadence import SECOND_LOOK
-from bridge.decide.resolve import resolve
+from bridge.decide.inputs.resolve import resolve
+from bridge.decide.next_cycle.cadence import SECOND_LOOK
 from bridge.evidence.chain import Line, verify
 from bridge.leader.lease import Lease
 from bridge.loop.reconcile import Reconciler, Step

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.vault_requests import BadRequest, understand
+from bridge.decide.commands.vault_requests import BadRequest, understand
 from bridge.errors import VaultRefused
 from bridge.model.configuration.settings import AuditSettings
 from bridge.model.configuration.window import Window
@@ -21,7 +21,7 @@ from bridge.report.vault_status.requests import requests_status
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import NOW, desired_of, generation_secret, leased, leased_world
 from tests.support.requests import PATH, WITH_REQUESTS, snapshot
-from tests.unit.decide.test_aliases import Stack
+from tests.unit.decide.aliases.test_aliases import Stack
 
 CLOSED = (Window.read("Mon 00:00-00:01", "UTC"),)
 VALUE = "hunter2-Zx81"

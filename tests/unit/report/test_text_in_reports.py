@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 
 from bridge import encode
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
 from bridge.encode.console import TextConsole
 from bridge.model.cycle.memory import Memory
 from bridge.model.reporting.findings import Finding, Level

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inferred import infer_vault
-from bridge.decide.remember import remember
+from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.versions.cautions import cautions
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, with_leases
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.versions.target import find_target
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.probe import Engine, Precheck

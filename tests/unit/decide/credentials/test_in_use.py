@@ -9,8 +9,8 @@ import pytest
 
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
-from bridge.decide.inferred import infer_vault
-from bridge.decide.remember import remember
+from bridge.decide.inputs.inferred import infer_vault
+from bridge.decide.next_cycle.remember import remember
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.cycle.memory import Memory

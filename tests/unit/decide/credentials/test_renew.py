@@ -10,7 +10,7 @@ import pytest
 
 from bridge.decide.credentials.renew import RENEW_AT
 from bridge.decide.credentials.revoke import OVERDUE, TRIED_AGAIN
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import DesiredSecret, Retain, Rollout
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService, Tend, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result

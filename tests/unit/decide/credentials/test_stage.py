@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import DesiredSecret, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (

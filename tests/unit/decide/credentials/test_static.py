@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import (
     Content,
     Desired,

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     Content,

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.advice import next_steps
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command, Shell
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason

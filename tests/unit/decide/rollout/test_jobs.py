@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
 from bridge.decide.rollout.records import closed_at
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import Annotate, RollService

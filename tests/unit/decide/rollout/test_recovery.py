@@ -5,7 +5,7 @@ from itertools import pairwise
 
 import pytest
 
-from bridge.decide.advice import next_steps
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command, Write
 from bridge.model.stored.marks import By, aside_label
 from tests.support.fakes import POISON, Failing

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.advice import next_steps
+from bridge.decide.status.advice import next_steps
 from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import (
     Content,

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService

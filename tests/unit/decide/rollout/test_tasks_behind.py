@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import UpdateState

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.decide.vault_requests import BadRequest, understand
+from bridge.decide.commands.vault_requests import BadRequest, understand
 from bridge.model.reasons import State
 from bridge.report.vault_status.advice import Requests, to_do
 from tests.model.operated import Operated, entry

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from typing import Any
 
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Desired, Retain, Rollout
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
 from bridge.model.cycle.memory import Memory

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.check.swarm import check_waves
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
 from bridge.model.configuration.desired import Rollout, Waves, wave_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.decide.services.workers import runs_of, usual_run
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, WakeUpdater

@@ -7,9 +7,9 @@ from itertools import combinations
 import pytest
 from rich.console import Console
 
-from bridge.decide import summary
 from bridge.decide.cycle import decide_in_steps
 from bridge.decide.rollout.outlook import Outlook, outlook_of
+from bridge.decide.status import summary
 from bridge.model.cycle.findings import StatusFinding, leading, outranked
 from bridge.model.cycle.memory import Memory, SecondLook
 from bridge.model.cycle.ranks import Rank

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.cycle.actions import Annotate, CreateSecret, NoteState
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason

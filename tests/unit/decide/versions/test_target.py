@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
 from bridge.model.cycle.memory import Memory

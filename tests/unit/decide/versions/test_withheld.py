@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.inferred import infer_vault
+from bridge.decide.inputs.inferred import infer_vault
 from bridge.errors import Exit
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
 from bridge.model.cycle.plan import paths_to_confirm

@@ -12,7 +12,7 @@ import pytest
 from prometheus_client.openmetrics import parser as openmetrics
 from prometheus_client.parser import text_string_to_metric_families
 
-from bridge.decide.unchecked import with_unchecked
+from bridge.decide.status.unchecked import with_unchecked
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from rich.console import Console
 
-from bridge.decide.forecast import foresee
+from bridge.decide.preview.forecast import foresee
 from bridge.model.configuration.desired import Grant
 from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.memory import Memory

@@ -1,0 +1,146 @@
+"""Expand the configuration's trees and the services' labels into a plain list of secrets.
+
+Later steps treat the result as the configuration, and need not know where an entry came from.
+
+A label adds a service to a secret, like an entry below ``services:``. A label that is not granted
+or not valid is held, and holds up nothing else (I8). Removing a label removes nothing: the service
+still refers to a version, and is updated for that reason (``AskedBy.REFERENCE``).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Mapping as Map
+from dataclasses import dataclass, replace
+
+from bridge.decide.inputs.trees import Grown, grow
+from bridge.model.configuration.desired import (
+    AskedBy,
+    Desired,
+    DesiredSecret,
+    Grant,
+    Mapping,
+    is_granted,
+)
+from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Do, OperatorRequest
+from bridge.model.swarm.file_fields import read_ask
+from bridge.model.swarm.service import Service
+from bridge.model.text.suggestions import nearest
+from bridge.model.versions.labels import PREFIX
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """The resolved configuration of one cycle.
+
+    Attributes:
+        desired: The configuration, plus the secrets of its trees and the mappings from labels.
+        holds: The labels, trees and paths that could not be satisfied.
+    """
+
+    desired: Desired
+    holds: tuple[Hold, ...] = ()
+
+
+def resolved(desired: Desired | Asked, world: World) -> Asked:
+    """Resolve a configuration, unless the caller has already done so.
+
+    Args:
+        desired: The configuration, or the result of ``resolve`` for this same world.
+    """
+    return desired if isinstance(desired, Asked) else resolve(desired, world)
+
+
+def resolve(configured: Desired, world: World) -> Asked:
+    """Return the configuration with its trees and labels expanded against Vault and the swarm."""
+    labelled = [service for service in world.swarm.services if service.asks]
+    if not (labelled or configured.trees):
+        return Asked(configured)
+    adopts = {
+        name: request for name, request in world.swarm.wishes.items() if request.do == Do.ADOPT
+    }
+    grown = grow(configured, world, _needed_names(labelled, adopts, configured.discovery))
+    secrets = {secret.name: secret for secret in (*configured.secrets, *grown.secrets)}
+    added: defaultdict[str, list[Mapping]] = defaultdict(list)
+    holds = [*grown.holds.values(), *_refused_adoptions(adopts, secrets, configured)]
+    for name, result in _resolve_labels(labelled, secrets, grown, configured):
+        if isinstance(result, Mapping):
+            added[name].append(result)
+        else:
+            holds.append(result)
+    for name, mappings in added.items():
+        secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
+    return Asked(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
+
+
+def _needed_names(
+    labelled: Iterable[Service], adopts: Map[str, OperatorRequest], grants: Collection[Grant]
+) -> set[str]:
+    """Return the names that granted labels request, and those that await adoption."""
+    granted = {n for s in labelled for n in s.asks if is_granted(grants, s.name, n)}
+    return granted.union(name for name, request in adopts.items() if not request.refused)
+
+
+def _refused_adoptions(
+    adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
+) -> Iterator[Hold]:
+    """Yield a hold for each refused adoption of a tree's name that has no secret to report it."""
+    for name, request in adopts.items():
+        reported_elsewhere = name in secrets or not any(
+            tree.may_name(name) for tree in configured.trees
+        )
+        if request.refused and not reported_elsewhere:
+            message = f"adopt was refused: {request.refused}"
+            yield Hold(secret=name, reason=Reason.WISH_REFUSED, message=message)
+
+
+def _resolve_labels(
+    labelled: Iterable[Service],
+    secrets: Map[str, DesiredSecret],
+    grown: Grown,
+    configured: Desired,
+) -> Iterator[tuple[str, Mapping | Hold]]:
+    """Yield the secret's name and the mapping or hold for each label, service by service."""
+    listed = {(s.name, mapping.service) for s in configured.secrets for mapping in s.services}
+    for service in sorted(labelled, key=lambda service: service.name):
+        for name in service.asks:
+            # An entry in the configuration wins over the label.
+            if (name, service.name) not in listed:
+                result = _resolve_label(service, name, secrets, grown, configured)
+                if result:
+                    yield name, result
+
+
+def _resolve_label(
+    service: Service,
+    name: str,
+    secrets: Map[str, DesiredSecret],
+    grown: Grown,
+    configured: Desired,
+) -> Mapping | Hold | None:
+    """Return the mapping that a label requests, or its hold; None if it is for another bridge."""
+    label = f"the label {PREFIX}{name if name != PREFIX else ''} of {service.name}"
+    hold = Hold(secret=name, reason=Reason.LABEL_MISTAKEN, message="", service=service.name)
+    if not is_granted(configured.discovery, service.name, name):
+        # Another bridge may have a secret of that name, and judges the label itself.
+        if name not in secrets and not grown.has(name):
+            return None
+        message = f"{label}: `discovery.allow_services` does not let it ask for that"
+        return replace(hold, reason=Reason.LABEL_NOT_ALLOWED, message=message)
+    if name not in secrets:
+        tree_hold = grown.why_not(name)
+        if tree_hold:
+            return replace(
+                hold, reason=tree_hold.reason, message=tree_hold.message, waits=tree_hold.waits
+            )
+        close = nearest(name, secrets)
+        hint = f"; did you mean {close}?" if close else ""
+        return replace(hold, message=f"{label}: there is no secret {name}{hint}")
+    file = read_ask(service.asks[name])
+    if isinstance(file, str):  # the label's value is invalid, and this is the error
+        return replace(hold, message=f"{label}: {file}")
+    return Mapping(service.name, (file,), AskedBy.LABEL)

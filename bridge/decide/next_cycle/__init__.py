@@ -1,0 +1,1 @@
+"""The handover to the next cycle: when it starts, and what it remembers."""

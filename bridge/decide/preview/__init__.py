@@ -1,0 +1,1 @@
+"""Plans that somebody reviews: the forecast, and the filter that applies a plan file."""

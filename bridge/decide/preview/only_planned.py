@@ -1,0 +1,175 @@
+"""Filter a fresh plan by a plan file that somebody has reviewed.
+
+These actions are allowed:
+
+1. The reviewed ones: a Docker secret from the same version, or the same swaps on a service with the
+   same index.
+2. The rollback of a reviewed rollout that fails.
+3. Those that no service sees: marks, records and renewals. The bridge cannot work without them.
+
+Any other change is held (`NotInPlan`), and the rest of the plan goes on (I8). A version written
+since the review is hidden, so that no service waits for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from bridge.decide.preview.forecast import is_change
+from bridge.model.cycle.actions import (
+    Action,
+    Chain,
+    CreateSecret,
+    MintGeneration,
+    RemoveSecret,
+    RollService,
+    SwitchAlias,
+    TendGeneration,
+    WakeUpdater,
+    concerns,
+)
+from bridge.model.cycle.changes import ChangeKind
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.plan_file import PlanFile
+from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.view import SwarmView
+from bridge.model.vault.view import Unusable
+from bridge.model.versions.documents import Document, Unreadable
+from bridge.model.versions.source import Source
+
+_MESSAGE = "it is not part of the plan that is carried out"
+
+
+def as_reviewed(world: World, plan: Plan, reviewed: PlanFile) -> World:
+    """Return the world without the unreviewed versions that a plan would mirror."""
+    hidden: dict[Source, Document | Unreadable] = {}
+    for action in (action for chain in plan.chains for action in chain):
+        if isinstance(action, CreateSecret | MintGeneration):
+            created = action if isinstance(action, MintGeneration) else action.identity
+            if not _is_allowed(action, world.swarm, reviewed, ()):
+                unusable = Unusable(Reason.NOT_IN_PLAN, _MESSAGE, version=created.version)
+                hidden[created.source] = unusable
+    if not hidden:
+        return world
+    return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **hidden}))
+
+
+def only_planned(plan: Plan, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]) -> Plan:
+    """Return the reviewed part of a plan; the rest is held.
+
+    Args:
+        begun: Ids of the services whose reviewed rollout has begun, which changed their index.
+    """
+    kept: list[Chain] = []
+    dropped: list[Chain] = []
+    for chain in plan.chains:
+        if all(_is_allowed(action, swarm, reviewed, begun) for action in chain):
+            kept.append(chain)
+        else:
+            dropped.append(chain)
+    if not dropped:
+        return plan
+    holds = tuple(hold for chain in dropped for hold in _holds(chain))
+    held = {(hold.secret, hold.service) for hold in holds}
+    conditions = tuple(_with_holds(condition, held) for condition in plan.conditions)
+    # The hold of a dropped switch would claim that the switch comes by itself.
+    others = (hold for hold in plan.holds if not _is_dropped_switch(hold, held))
+    return replace(
+        plan,
+        chains=tuple(kept),
+        holds=(*others, *holds),
+        conditions=conditions,
+        rolling=any(s.state == State.ROLLING for c in conditions for s in c.services),
+    )
+
+
+def _is_dropped_switch(hold: Hold, held: Collection[tuple[str, str]]) -> bool:
+    return hold.reason == Reason.ALIAS_SWITCHING and (hold.secret, hold.service) in held
+
+
+def _is_allowed(
+    action: Action, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
+) -> bool:
+    match action:
+        case CreateSecret():
+            planned = reviewed.by_name.get((ChangeKind.CREATE, action.docker_name))
+            identity = action.identity
+            return planned is not None and (planned.version, planned.created) == (
+                identity.version,
+                identity.created,
+            )
+        case MintGeneration():
+            return (ChangeKind.CREATE, action.docker_name) in reviewed.by_name
+        case RollService():
+            return _may_roll(action, swarm, reviewed, begun)
+        case WakeUpdater():
+            return action.service_id in reviewed.rolls
+        case SwitchAlias():
+            return _may_switch(action, reviewed)
+        case RemoveSecret():
+            planned = reviewed.by_name.get((ChangeKind.REMOVE, action.docker_name))
+            return planned is not None and planned.id == action.secret_id
+        case TendGeneration() if is_change(action):
+            return (ChangeKind.END, action.docker_name) in reviewed.by_name
+        case _:
+            return True
+
+
+def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
+    """Allow a switch that was reviewed, or that follows from a reviewed version or rollout."""
+    name = action.version.docker_name
+    if any(
+        (ChangeKind.CREATE, docker_name) in reviewed.by_name
+        for docker_name in (action.docker_name, name)
+    ):
+        return True
+    return any(to_name == name for roll in reviewed.rolls.values() for *_, to_name in roll.moves)
+
+
+def _may_roll(
+    action: RollService, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
+) -> bool:
+    planned = reviewed.rolls.get(action.service_id)
+    if planned is None:
+        return False
+    if action.service_id in begun and action.reason == Reason.GOING_BACK:
+        return True
+    service = swarm.service_by_id.get(action.service_id)
+    index = service.index if service else 0
+    moves = {(swap.secret, swap.from_name, swap.to_name) for swap in action.swaps}
+    return moves <= set(planned.moves) and (action.service_id in begun or index == planned.index)
+
+
+def _holds(chain: Chain) -> Iterator[Hold]:
+    """Yield the holds for a dropped chain; removals and revocations are dropped silently."""
+    for action in chain:
+        if isinstance(action, CreateSecret | MintGeneration | RollService | SwitchAlias):
+            names, service = concerns(action)
+            for name in names:
+                yield Hold(
+                    secret=name, service=service, reason=Reason.NOT_IN_PLAN, message=_MESSAGE
+                )
+
+
+def _with_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Condition:
+    services = tuple(
+        replace(service, state=State.HELD, reason=Reason.NOT_IN_PLAN, message=_MESSAGE)
+        if (condition.name, service.name) in held
+        else service
+        for service in condition.services
+    )
+    rolling = any(service.state == State.ROLLING for service in services)
+    if services == condition.services and (condition.name, "") not in held:
+        return condition
+    if rolling or condition.state != State.ROLLING:
+        return replace(condition, services=services)
+    return replace(
+        condition,
+        services=services,
+        state=State.HELD,
+        reason=Reason.NOT_IN_PLAN,
+        message=_MESSAGE,
+    )

@@ -1,0 +1,215 @@
+"""Assembles the plan from the results of all steps, with one condition for each secret."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from bridge.decide.context import STATE_IS_LOST, Context, backoffs_of
+from bridge.decide.credentials.deadlines import Deadline
+from bridge.decide.credentials.expiry import services_in_outage, with_first_expiry
+from bridge.decide.credentials.generations import Credentials, Generations, generations_by_name
+from bridge.decide.credentials.stage import Stage
+from bridge.decide.decision import NOTHING, Decision
+from bridge.decide.rollout.step import Services
+from bridge.decide.status.conditions import build_condition
+from bridge.decide.status.findings import Findings, findings_of
+from bridge.decide.status.plain_messages import with_plain_message
+from bridge.decide.status.refusals import refusals, seen_in_vault, stored_revocation_holds
+from bridge.decide.status.reported import reported_findings
+from bridge.decide.status.subject import Subject, users_of, users_without
+from bridge.decide.versions.choose import Versions
+from bridge.decide.versions.content_change import changed_contents
+from bridge.decide.versions.flaw_warnings import flaw_warnings
+from bridge.decide.versions.overdue import Age, age_of
+from bridge.decide.versions.target import Target
+from bridge.model.cycle.actions import Chain
+from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.ranks import Rank
+from bridge.model.reasons import Reason, State
+from bridge.model.swarm.view import grouped
+
+
+def summarise(
+    decision: Decision,
+    versions: Versions,
+    services: Services,
+    credentials: Credentials,
+    context: Context,
+    *,
+    aliases: Decision = NOTHING,
+    generations: Generations | None = None,
+    deadlines: Sequence[Deadline] = (),
+) -> Plan:
+    """Return the plan: the results of all steps, and each secret's condition."""
+    if generations is None:
+        generations = generations_by_name(context)
+    wanted = decision.chains
+    targets = versions.targets
+    ages = _ages(targets, context)
+    overdue = [age.notice for age in ages.values() if age.notice]
+    decision = replace(
+        decision,
+        holds=(*decision.holds, *stored_revocation_holds(decision.holds, context.swarm)),
+        notices=(
+            *decision.notices,
+            *changed_contents(targets).values(),
+            *flaw_warnings(targets),
+            *overdue,
+        ),
+    )
+    reported = reported_findings(
+        targets, context, decision=decision, leases=credentials.decision, aliases=aliases
+    )
+    subjects = _subjects(
+        decision,
+        targets,
+        services,
+        credentials,
+        context,
+        reported=reported,
+        deadlines=deadlines,
+        ages=ages,
+    )
+
+    conditions = []
+    holds = list(decision.holds)
+    for subject in subjects:
+        findings = findings_of(subject, context)
+        further = tuple(_further_holds(subject, findings))
+        holds += further
+        complete = replace(subject, holds=(*subject.holds, *further)) if further else subject
+        conditions.append(build_condition(complete, findings, services.rollouts, context))
+    holds += _holds_on_all(context)
+
+    names = frozenset(secret.name for secret in context.desired.secrets)
+    moving = services.moving or _is_waited_for(wanted, conditions, context)
+    return Plan(
+        chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
+        holds=tuple(map(with_plain_message, holds)),
+        conditions=tuple(conditions),
+        notices=decision.notices,
+        wake_at=_next_wakeup(decision, ages.values(), context),
+        rolling=moving or decision.ending,
+        moving=moving,
+        doubtful=_doubtful_names(versions.targets, deadlines),
+        refusals=refusals(names, wanted, context, decision.holds),
+        verifications=services.verifications,
+        seen=with_first_expiry(seen_in_vault(versions.unlimited, context), deadlines, context),
+        rollouts=services.rollouts,
+        unconfirmed=_unconfirmed_ids(generations),
+    )
+
+
+def _subjects(
+    decision: Decision,
+    targets: Iterable[Target],
+    services: Services,
+    credentials: Credentials,
+    context: Context,
+    *,
+    reported: Iterable[StatusFinding],
+    deadlines: Sequence[Deadline],
+    ages: Mapping[str, Age],
+) -> Iterator[Subject]:
+    """Yield the configured secrets, then the former ones, then the names that give no secret."""
+    target_by_name = {target.secret.name: target for target in targets}
+    unmet: dict[str, Hold] = {}
+    for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
+        if hold.secret not in target_by_name and hold.secret not in context.unmapped:
+            unmet.setdefault(hold.secret, hold)
+
+    without = users_without(decision.holds, context)
+    findings = grouped((finding.secret, finding) for finding in reported)
+    holds = grouped((hold.secret, hold) for hold in decision.holds)
+    notices = grouped((notice.secret, notice) for notice in decision.notices)
+    deadlines_by_name = grouped((deadline.secret, deadline) for deadline in deadlines)
+    alarms = {hold.secret: hold for hold in decision.holds if hold.reason == Reason.LEASE_ENDING}
+    outages = dict(services_in_outage(deadlines, alarms, context))
+    for name in (*target_by_name, *sorted(context.unmapped), *unmet):
+        target = target_by_name.get(name)
+        users = () if name in context.unmapped else without.get(name, ())
+        yield Subject(
+            name=name,
+            target=target,
+            unmet=unmet.get(name),
+            users=users_of(target, services.users[name], users) if target else users,
+            reported=findings.get(name, ()),
+            holds=holds.get(name, ()),
+            notices=notices.get(name, ()),
+            alarm=alarms.get(name),
+            deadlines=deadlines_by_name.get(name, ()),
+            leases=credentials.conditions.get(name, ()),
+            age=ages.get(name),
+            outages=outages,
+        )
+
+
+def _further_holds(subject: Subject, findings: Findings) -> Iterator[Hold]:
+    """Yield the holds that are stored in the swarm, and that no step has met in this cycle."""
+    if findings.refusal and not subject.lasting_holds():
+        yield findings.refusal
+    # Whoever fixes the service, or writes a better version, must know that no rollout will follow.
+    shown = findings.shown
+    awaits_correction = shown.state == State.DEGRADED or shown.reason == Reason.SET_ASIDE
+    if awaits_correction and all(hold.reason != Reason.PAUSED for hold in subject.holds):
+        for finding in findings.of_secret:
+            if finding.rank == Rank.PAUSED:
+                yield Hold(secret=subject.name, reason=finding.reason, message=finding.message)
+
+
+def _holds_on_all(context: Context) -> Iterator[Hold]:
+    """Yield a hold on all secrets if the state config is lost, or evidence cannot be written."""
+    if context.has_lost_state:
+        yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_IS_LOST)
+    audit = context.swarm.audit
+    if audit and audit.holds:
+        yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
+
+
+def _next_wakeup(decision: Decision, ages: Iterable[Age], context: Context) -> float | None:
+    times = [*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values())]
+    times += (age.overdue_at for age in ages)
+    return min((at for at in times if at > context.now), default=None)
+
+
+def _unconfirmed_ids(generations: Generations) -> frozenset[str]:
+    """Return the ids of all generations but those that are known to work, whatever their source."""
+    unconfirmed = set()
+    for generation in (g for of_secret in generations.values() for g in of_secret):
+        version = generation.mirror
+        if not (version.leased or version.identity.source.leased):
+            continue  # a plain value, from before the secret was leased
+        if generation.stage != Stage.ALIVE or generation.rejected or generation.ready_at:
+            unconfirmed.add(version.id)
+    return frozenset(unconfirmed)
+
+
+def _doubtful_names(targets: Iterable[Target], deadlines: Iterable[Deadline]) -> frozenset[str]:
+    names = {target.secret.name for target in targets if _needs_confirmation(target)}
+    names.update(d.secret for d in deadlines if d.generation.stage == Stage.DOUBTFUL)
+    return frozenset(names)
+
+
+def _needs_confirmation(target: Target) -> bool:
+    """Return whether a read of Vault needs confirming, so that the next one comes soon."""
+    holds = (target.hold, *target.unproven.values())
+    return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)
+
+
+def _is_waited_for(
+    wanted: Iterable[Chain], conditions: Iterable[Condition], context: Context
+) -> bool:
+    """Return whether work continues by itself: a rollout, or a retry after a transient error."""
+    waiting = (backoff for chain in wanted for backoff in backoffs_of(chain, context))
+    if any(backoff.passes for backoff in waiting):
+        return True
+    return any(s.is_rolling for c in conditions for s in c.services)
+
+
+def _ages(targets: Iterable[Target], context: Context) -> dict[str, Age]:
+    """Return the age of each secret that has a ``max_age``, by name."""
+    ages = ((target.secret.name, age_of(target, context.world, context.now)) for target in targets)
+    return {name: age for name, age in ages if age}
