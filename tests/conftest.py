@@ -34,6 +34,11 @@ _ENGINE_CRASH = "engine crash"
 
 forget_host_settings()
 
+# Show the values of a failed assertion in the support modules beside the tests, too.
+pytest.register_assert_rewrite(
+    "tests.backends", "tests.docs", "tests.host", "tests.integration", "tests.model", "tests.unit"
+)
+
 settings.register_profile("noisy machines", deadline=None)
 settings.load_profile("noisy machines")
 

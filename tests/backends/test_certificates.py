@@ -3,42 +3,20 @@
 from __future__ import annotations
 
 import itertools
-import socket
-import ssl
 from pathlib import Path
 
 import pytest
 
 from tests.backends.kinds import NAMES, certificates
+from tests.backends.nginx import MACHINE, NGINX, accepts
 from tests.backends.scene import Scene
 from tests.support.authority import Authority
 from tests.support.holders import GATE, Holders, Task
-from tests.support.processes import PATIENCE
 from tests.support.swarm import SLEEP
 
 pytestmark = pytest.mark.backends
 
 ROTATIONS = 10
-
-_NGINX = """\
-daemon off;
-master_process off;
-user root;
-pid /tmp/pid;
-events {}
-http {
-  access_log off;
-  client_body_temp_path /tmp; proxy_temp_path /tmp; fastcgi_temp_path /tmp;
-  uwsgi_temp_path /tmp; scgi_temp_path /tmp;
-  server {
-    listen unix:/tmp/https ssl;
-    ssl_certificate /run/secrets/cert;
-    ssl_certificate_key /run/secrets/key;
-    return 204;
-  }
-}
-"""
-_MACHINE = ("/usr", "/lib", "/lib64", "/etc/ld.so.cache", "/etc/passwd", "/etc/group")
 _HAS_FILES = "[ -e /run/secrets/cert ]"
 _START = f"if {_HAS_FILES}; then exec /usr/sbin/nginx -e stderr -c {GATE}/nginx.conf; fi; {SLEEP}"
 _HEALTH = {
@@ -46,31 +24,6 @@ _HEALTH = {
     "Interval": 10**9,
     "Retries": 300,
 }
-
-
-def _get(task: Task, context: ssl.SSLContext, name: str) -> None:
-    with socket.socket(socket.AF_UNIX) as plain:
-        plain.settimeout(PATIENCE)
-        plain.connect(str(task.folder.parents[1] / "tmp/https"))
-        with context.wrap_socket(plain, server_hostname=name) as secure:
-            served = secure.getpeercert(binary_form=True)
-            assert served == ssl.PEM_cert_to_DER_cert(task.files["cert"])
-            secure.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            if not secure.recv(100).startswith(b"HTTP/1.1 204"):
-                raise ConnectionError("no answer")
-
-
-def accepts(lab, holders: Holders, task: Task, context: ssl.SSLContext, name: str) -> bool | None:
-    """Return whether a client accepts a task under a name."""
-    try:
-        _get(task, context, name)
-    except ssl.SSLCertVerificationError:
-        return False
-    except OSError:
-        if task.id in {running_task["ID"] for running_task in lab.swarm.tasks(holders.name)}:
-            raise
-        return None  # Swarm is stopping the task, and sends it no more clients
-    return True
 
 
 @pytest.fixture
@@ -83,11 +36,11 @@ def scene(lab, require, authority, stage) -> Scene:
     require("nginx")
     mounts = [
         {"Type": "bind", "Source": path, "Target": path, "ReadOnly": True}
-        for path in _MACHINE
+        for path in MACHINE
         if Path(path).exists()
     ]
     holders = Holders(lab, 2, command=["sh", "-c", _START], Mounts=mounts, Healthcheck=_HEALTH)
-    (holders.gate / "nginx.conf").write_text(_NGINX)
+    (holders.gate / "nginx.conf").write_text(NGINX)
     names = itertools.cycle(NAMES)
 
     def handshake(task: Task) -> bool | None:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.backends.test_issuers import below  # noqa: F401
-from tests.integration.test_certificates import (
-    _FILES,
-    _new_issuer,
-    _section,
-    _served,
+from tests.backends.issuers import below  # noqa: F401
+from tests.integration.pki_engine import (
+    FILES,
+    new_issuer,
     pki,  # noqa: F401
+    pki_section,
+    served_certificate,
 )
-from tests.integration.test_leases import _closed_window
+from tests.integration.windows import closed_window
 from tests.support.granted import grant
 
 # ruff: noqa: F811 - the fixtures are imported
@@ -25,12 +25,14 @@ def test_certificate_of_a_revoked_former_issuer_is_replaced_at_once(lab, pki, be
     root, serial = below(pki)
     former = lab.vault.get(f"{pki}/issuer/default")["issuer_id"]
     lab.service("web")
-    section = _section(pki, revoke=True, **({"issuer_ref": "default"} if how == "by name" else {}))
-    lab.issued("tls", {"web": {}}, pki=section, files=_FILES, lease={"grace": "1s"})
+    section = pki_section(
+        pki, revoke=True, **({"issuer_ref": "default"} if how == "by name" else {})
+    )
+    lab.issued("tls", {"web": {}}, pki=section, files=FILES, lease={"grace": "1s"})
     grant(lab)
     lab.sync()
-    lab.settings(rollout={"bake": "1s", "windows": [{"allow": _closed_window()}]})
-    _new_issuer(lab, pki, "second")
+    lab.settings(rollout={"bake": "1s", "windows": [{"allow": closed_window()}]})
+    new_issuer(lab, pki, "second")
     bridge = lab.start()
     bridge.wait_for("held", reason="WindowClosed")
 
@@ -45,6 +47,6 @@ def test_certificate_of_a_revoked_former_issuer_is_replaced_at_once(lab, pki, be
 
     bridge.wait_for("minted", version=2, reason="LeaseVanished")
     bridge.wait_for("good", version=2)
-    assert _served(lab).issuer.rfc4514_string() == "CN=second"
+    assert served_certificate(lab).issuer.rfc4514_string() == "CN=second"
     lab.run("rollback", lab.name("tls"), "--to", "1", code=3)
     bridge.wait_for("credential_ended", version=1)

@@ -14,19 +14,22 @@ from bridge.model.text.times import timestamp
 from bridge.sources.checks import span
 from bridge.sources.pki.checks import check_abilities
 from bridge.sources.pki.source import PkiRole
-from tests.integration.test_certificates import (
-    _FILES,
-    _new_issuer,
-    _role,
-    _section,
-    _serve,
-    _served,
+from tests.backends.issuers import below
+from tests.integration.pki_engine import (
+    FILES,
+    new_issuer,
     pki,  # noqa: F401
+    pki_section,
+    serve,
+    served_certificate,
+    write_role,
 )
-from tests.integration.test_status_in_vault import enable, stored, wait
+from tests.integration.vault_status import enable, stored, wait
 from tests.support.granted import grant
 from tests.support.leases import ASKS
 from tests.support.processes import eventually
+
+__all__ = ["below"]  # fixtures
 
 # ruff: noqa: F811 - the fixture is imported
 
@@ -106,15 +109,15 @@ def _write_older_policy(lab):
 
 def test_new_parameter_needs_a_new_policy_only_under_an_older_policy(lab, pki):
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     printed = _write_older_policy(lab)
     issued = _certificate_count(lab, pki)
     assert "write the policy again" in _findings(lab, "warning", 0)
     assert _certificate_count(lab, pki) == issued
     lab.sync()
 
-    section = _section(pki, alt_names=["api.shop.test"], ttl="5h")
-    lab.issued("tls", {"web": {}}, pki=section, files=_FILES)
+    section = pki_section(pki, alt_names=["api.shop.test"], ttl="5h")
+    lab.issued("tls", {"web": {}}, pki=section, files=FILES)
     assert "write the policy again" in _findings(lab, "error", 3)
     assert "write the policy again" in " ".join(lab.cli("sync", code=3).split())
     lab.vault.policy(lab.name("policy"), printed)
@@ -127,48 +130,21 @@ def test_new_parameter_needs_a_new_policy_only_under_an_older_policy(lab, pki):
 def test_the_roles_max_ttl_replaces_the_mounts(lab, pki, behavior, level):
     lab.vault.put(f"sys/mounts/{pki}/tune", max_lease_ttl="20h")
     lab.vault.put(f"{pki}/issuer/first", issuer_name="first", leaf_not_after_behavior=behavior)
-    _role(lab, pki, "web", max_ttl="90h")
+    write_role(lab, pki, "web", max_ttl="90h")
     lab.service("web")
-    _serve(lab, pki, ttl="40h")
+    serve(lab, pki, ttl="40h")
     assert f"last {span(40 * 3600)}" in _findings(lab, "ok", 0)
-    _serve(lab, pki, ttl="60h")
+    serve(lab, pki, ttl="60h")
     code = 3 if level == "error" else 0
     assert "CN=first expires" in _findings(lab, level, code)
     lab.cli("sync", code=code)
-
-
-@pytest.fixture
-def below(lab):
-    """Return a function that gives a mount an intermediate CA, with its root in another mount."""
-    root = f"root-{lab.prefix}x"
-    lab.vault.put(f"sys/mounts/{root}", type="pki", config={"max_lease_ttl": "100h"})
-
-    def intermediate(mount, root_ttl="90h", **more):
-        own = {"key_type": "ec", "ttl": root_ttl, "issuer_name": "root"}
-        lab.vault.put(f"{root}/root/generate/internal", common_name="root", **own)
-        lab.vault.put(f"{root}/issuer/root", issuer_name="root", leaf_not_after_behavior="permit")
-        crl = f"{lab.vault.address}/v1/{root}/crl"
-        lab.vault.put(f"{root}/config/urls", crl_distribution_points=crl)
-        path = f"{mount}/intermediate/generate/internal"
-        csr = lab.vault.put(path, common_name="middle", key_type="ec")["data"]["csr"]
-        request = {"csr": csr, "common_name": "middle", "ttl": "80h", "format": "pem_bundle"}
-        more["enforce_leaf_not_after_behavior"] = True  # or Vault cuts it to the root's expiry
-        signed = lab.vault.put(f"{root}/root/sign-intermediate", **request, **more)["data"]
-        bundle = f"{signed['certificate']}\n{signed['issuing_ca']}"
-        imported = lab.vault.put(f"{mount}/intermediate/set-signed", certificate=bundle)["data"]
-        (issuer,) = (id_ for id_, key in imported["mapping"].items() if key)
-        lab.vault.put(f"{mount}/config/issuers", default=issuer)
-        return root, signed["serial_number"]
-
-    yield intermediate
-    lab.vault.unmount(root)
 
 
 @pytest.mark.parametrize("by_root", [False, True])
 def test_revoked_issuer_is_reported_until_it_is_replaced(lab, pki, below, by_root):
     root, serial = below(pki)
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     bridge = lab.start()
     bridge.wait_for("good", version=1)
     if by_root:
@@ -180,15 +156,15 @@ def test_revoked_issuer_is_reported_until_it_is_replaced(lab, pki, below, by_roo
     eventually(lambda: "CN=middle is revoked" in lab.status(code=None)["tls"]["message"])
     output = lab.run("rotate", lab.name("tls"), "--wait", "--timeout", "3s", code=3).stderr
     assert "CN=middle is revoked" in " ".join(output.split())
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
     bridge.wait_for("good", version=2)
-    assert _served(lab).issuer.rfc4514_string() == "CN=second"
+    assert served_certificate(lab).issuer.rfc4514_string() == "CN=second"
 
 
 def test_under_an_older_policy_a_revoked_issuer_is_no_outage(lab, pki, below):
     below(pki)
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     _write_older_policy(lab)
     lab.vault.put(f"{pki}/issuer/default/revoke")
     assert "use another issuer" in lab.json("sync", code=3)["secrets"][0]["message"]
@@ -198,19 +174,19 @@ def test_openbaos_bounds_are_foreseen(lab, pki):
     if "not_after_bound" not in lab.vault.get(f"{pki}/roles/web"):
         pytest.skip("HashiCorp Vault has no such keys")
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     for key, hours in (("not_after_bound", 5), ("not_before", 1)):
-        _role(lab, pki, "web", **{key: timestamp(time.time() + hours * 3600)})
+        write_role(lab, pki, "web", **{key: timestamp(time.time() + hours * 3600)})
         assert key in _findings(lab, "error", 3)
         assert key in lab.json("sync", code=3)["secrets"][0]["message"]
-    _role(lab, pki, "web", not_before="")
+    write_role(lab, pki, "web", not_before="")
     lab.cli("check")
     lab.cli("sync")
 
 
 def test_expiring_chain_is_reported_and_nothing_invalid_is_issued(lab, pki, below):
     lab.service("web")
-    _serve(lab, pki, revoke=True)
+    serve(lab, pki, revoke=True)
     below(pki, root_ttl="25s")
     ends = time.time() + 25
     assert "CN=root expires" in _findings(lab, "error", 3)
@@ -221,7 +197,7 @@ def test_expiring_chain_is_reported_and_nothing_invalid_is_issued(lab, pki, belo
     assert time.time() > ends - 5
     assert "CN=root" in lab.status(code=3)["tls"]["message"]
     assert len(bridge.lines("minted")) == 1
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
     bridge.wait_for("good", version=2)
     bridge.wait_for("certificate_revoked", version=1)
 
@@ -229,16 +205,16 @@ def test_expiring_chain_is_reported_and_nothing_invalid_is_issued(lab, pki, belo
 def test_a_name_that_the_chain_forbids_is_not_issued(lab, pki, below):
     below(pki, permitted_dns_domains="api.shop.test")
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     assert "CN=middle forbid www.shop.test" in _findings(lab, "error", 3)
     lab.cli("sync", code=3)
-    _serve(lab, pki, common_name="a.api.shop.test")
+    serve(lab, pki, common_name="a.api.shop.test")
     lab.cli("sync")
 
 
 @pytest.mark.parametrize("shift", ["-2h", "+12h"])
 def test_a_wrong_clock_is_named(lab, pki, shift):
-    lab.issued("tls", {}, pki=_section(pki), files=_FILES)
+    lab.issued("tls", {}, pki=pki_section(pki), files=FILES)
     grant(lab)
     for command in ("check", "sync"):
         process = lab.start(command, within=("faketime", "-f", shift), DONT_FAKE_MONOTONIC="1")
@@ -249,11 +225,11 @@ def test_a_wrong_clock_is_named(lab, pki, shift):
 
 @pytest.mark.parametrize("revoke", [False, True])
 def test_a_certificate_that_stays_valid_is_reported_and_not_waited_for(lab, pki, revoke):
-    _role(lab, pki, "web", no_store=True)
+    write_role(lab, pki, "web", no_store=True)
     lab.service("web")
     lab.vault.write(lab.mount, ASKS, why="first")
     lease = {"grace": "1s", "rotate_on": {"mount": lab.mount, "path": ASKS}}
-    lab.issued("tls", {"web": {}}, pki=_section(pki, revoke=revoke), files=_FILES, lease=lease)
+    lab.issued("tls", {"web": {}}, pki=pki_section(pki, revoke=revoke), files=FILES, lease=lease)
     enable(lab, lab.mount)
     bridge = lab.start()
     bridge.wait_for("good", version=1)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from tests.integration.test_certificates import _new_issuer, pki  # noqa: F401
+from tests.integration.pki_engine import new_issuer, pki  # noqa: F401
 from tests.support.granted import grant
 
 pytestmark = pytest.mark.backends
@@ -36,7 +36,7 @@ def _java(lab):
 @pytest.mark.parametrize("key_type", ["rsa", "ec", "ed25519"])
 def test_java_uses_the_key_and_the_keystore(lab, require, pki, key_type):  # noqa: F811
     require("javac")
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
     role = {"key_type": key_type, "require_cn": False, "allowed_uri_sans": URI, "ttl": "10h"}
     lab.vault.put(f"{pki}/roles/web", **role)
     section = {"mount": pki, "role": "web", "ip_sans": ["127.0.0.1"], "uri_sans": [URI]}

@@ -11,8 +11,8 @@ import pytest
 import yaml
 from cryptography import x509
 
-from tests.backends.test_certificates import _MACHINE, _NGINX, accepts
-from tests.integration.test_certificates import _new_issuer, _section, pki  # noqa: F401
+from tests.backends.nginx import MACHINE, NGINX, accepts
+from tests.integration.pki_engine import new_issuer, pki, pki_section  # noqa: F401
 from tests.support.granted import grant
 from tests.support.holders import GATE, Files, Holders, Load
 from tests.support.processes import eventually
@@ -31,8 +31,8 @@ class Shop(Holders):
         self._lab, self._swarm, self._replicas = lab, lab.swarm, 2
         self.name = lab.name("shop_web")
         (lab.folder / "gate").mkdir()
-        (lab.folder / "gate/nginx.conf").write_text(_NGINX)
-        volumes = [f"{path}:{path}:ro" for path in _MACHINE if Path(path).exists()]
+        (lab.folder / "gate/nginx.conf").write_text(NGINX)
+        volumes = [f"{path}:{path}:ro" for path in MACHINE if Path(path).exists()]
         web = {
             "image": IMAGE,
             "command": ["/usr/sbin/nginx", "-e", "stderr", "-c", f"{GATE}/nginx.conf"],
@@ -58,7 +58,7 @@ class Move:
 
     def __init__(self, lab, mount: str) -> None:
         self._lab, self._mount = lab, mount
-        _new_issuer(lab, mount, "second")
+        new_issuer(lab, mount, "second")
         lab.vault.put(f"{mount}/config/issuers", default="first")
         roots = (lab.vault.get(f"{mount}/issuer/{name}") for name in ("first", "second"))
         trusted = "\n".join(root["certificate"] for root in roots)
@@ -75,7 +75,7 @@ class Move:
         """Write the secret, with further ``keys`` for each hand-made name."""
         fields = {"cert": "certificate", "key": "private_key"}
         files = {f: {"field": fields[f], **keys(self._lab.name(name))} for f, name in PAIR.items()}
-        self._lab.issued("tls", {"shop_web": {}}, pki=_section(self._mount, **more), files=files)
+        self._lab.issued("tls", {"shop_web": {}}, pki=pki_section(self._mount, **more), files=files)
 
     def sync(self) -> Files:
         """Sync, and return the files of all tasks once the client has accepted them."""

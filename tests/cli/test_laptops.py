@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from bridge.cli import cli
 from bridge.errors import Exit, NeedsLinux
-from tests.integration.test_status_in_vault import first
+from tests.integration.vault_status import first
 
 _WITHOUT_LINUX = """
 import os, select, signal, socket, sys, time

@@ -2,7 +2,7 @@
 
 import json
 
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.authority import Authority
 
 WITHOUT_LAYOUT_2 = ("bc1d07f", "522fd98")

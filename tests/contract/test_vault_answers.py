@@ -13,53 +13,21 @@ from typing import Any, ClassVar
 import pytest
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, Auth, Custody, TokenFile, VaultSettings
+from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
-from bridge.servers.vault import Vault
-from bridge.sources.kv.source import KvPath
+from tests.contract.vault_sessions import PATH, TOKEN, always, approle, granted, session
 from tests.support.answers import Answers, Reply, Request, answers
 from tests.support.fakes import Clock
 from tests.support.processes import eventually
 
-PATH = KvPath("", "secret", "shop/db")
 PLACE = "/v1/secret/metadata/shop/db"
-TOKEN = "hvs.c4n4ry"
 
 
 @pytest.fixture
 def server() -> Iterator[Answers]:
     with answers() as stub:
         yield stub
-
-
-def session(
-    server: Answers,
-    folder: Path,
-    auth: Auth | None = None,
-    clock: Any = None,
-    custody: Custody | None = None,
-) -> Vault:
-    """Return a session that has a token from a file, or another login."""
-    (folder / "token").write_text(TOKEN)
-    settings = VaultSettings(
-        address=server.address,
-        auth=auth or TokenFile(str(folder / "token")),
-        max_rps=1e6,
-        custody=custody,
-    )
-    return Vault(settings, clock) if clock else Vault(settings)
-
-
-def always(reply: Reply) -> Any:
-    """Give ``reply`` to every request except the token's self-lookup."""
-
-    def replied(request: Request) -> Reply:
-        if request.path.endswith("lookup-self"):
-            return Reply(200, {"data": {"ttl": 0}})
-        return reply
-
-    return replied
 
 
 def no_answer() -> None:
@@ -335,17 +303,6 @@ def test_no_cycle_waits_for_the_login_of_another_thread(server: Answers, tmp_pat
 
 
 # --- Logins --------------------------------------------------------------------------------------
-
-
-def approle(folder: Path, *, wrapped: bool = False) -> AppRole:
-    (folder / "role").write_text("role\n")
-    (folder / "id").write_text("first\n")
-    return AppRole(str(folder / "role"), str(folder / "id"), secret_id_wrapped=wrapped)
-
-
-def granted(ttl: float = 3600, **more: object) -> Reply:
-    auth = {"client_token": TOKEN, "lease_duration": ttl, "renewable": True, **more}
-    return Reply(200, {"auth": auth})
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,11 @@ import pytest
 
 from bridge.errors import DatabaseUnreachable, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
-from bridge.sources.database.source import DatabaseRole
-from tests.contract.test_vault_answers import PATH, always, approle, granted, session
+from tests.contract.intermediaries import ROLE, first
+from tests.contract.vault_sessions import PATH, always, approle, granted, session
 from tests.support.answers import Reply, answers
 from tests.support.fakes import Clock
 
-ROLE = DatabaseRole("", "database", "app")
 FOREIGN = [
     Reply(404, b"404 page not found"),
     Reply(403, b"<html>Forbidden</html>"),
@@ -22,34 +21,12 @@ FOREIGN = [
     Reply(200),
 ]
 LIKE_VAULT = [Reply(403, {"errors": ["permission denied"]}), Reply(404, {"errors": []})]
-USUAL = {
-    "lookup-self": Reply(200, {"data": {"ttl": 60, "renewable": True}}),
-    "wrapping/lookup": Reply(200, {"data": {"creation_path": "auth/approle/role/r/secret-id"}}),
-    "unwrap": Reply(200, {"data": {"secret_id": "s"}}),
-    "creds/app": Reply(
-        200, {"lease_id": "database/creds/app/1", "data": {}}, {"X-Vault-Index": "7"}
-    ),
-    "leases/lookup": Reply(200, {"data": {"issue_time": "2026-11-01T00:00:00Z"}}),
-    "": granted(60, accessor="a"),
-}
 
 
 @pytest.fixture
 def server():
     with answers() as stub:
         yield stub
-
-
-def first(path, *replies):
-    """Answer as Vault does, except for the first requests to ``path``."""
-    left = list(replies)
-
-    def reply(request):
-        if left and request.path.endswith(path):
-            return left.pop(0)
-        return next(usual for end, usual in USUAL.items() if request.path.endswith(end))
-
-    return reply
 
 
 @pytest.mark.parametrize("reply", FOREIGN + LIKE_VAULT)

@@ -9,8 +9,8 @@ from bridge.model.configuration.settings import AppRole, Custody, TokenFile, Vau
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import Documents
 from bridge.sources.kv.source import KvPath
-from tests.contract.test_vault_answers import PATH, approle, session
-from tests.contract.test_vault_intermediaries import ROLE, first
+from tests.contract.intermediaries import ROLE, first
+from tests.contract.vault_sessions import PATH, approle, session
 from tests.support.answers import Reply, answers
 
 

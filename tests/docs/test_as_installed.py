@@ -7,9 +7,9 @@ import re
 
 import pytest
 
+from tests.docs.leak_page import leak_block
 from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps
-from tests.docs.test_leaks import _block as leak_block
-from tests.docs.test_stack_pages import ADD, APPLY, site  # noqa: F401 - a fixture
+from tests.docs.stack_site import ADD, APPLY, site  # noqa: F401 - a fixture
 from tests.support.processes import eventually
 
 pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]

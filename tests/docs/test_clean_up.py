@@ -14,7 +14,7 @@ import pytest
 import yaml
 from psycopg.sql import SQL, Identifier, Literal
 
-from tests.docs.test_stack_pages import APPLY, Site
+from tests.docs.stack_site import APPLY, Site
 from tests.support.logins import HEALTH, LoginLoad
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE

@@ -11,7 +11,7 @@ import pytest
 
 from bridge.model.text.times import moment
 from tests.docs.pages import blocks, for_a_test, sections, steps
-from tests.docs.test_stack_pages import DATABASE, site  # noqa: F401 - a fixture
+from tests.docs.stack_site import DATABASE, site  # noqa: F401 - a fixture
 from tests.support.inbox import WebInbox
 from tests.support.processes import eventually
 from tests.support.relay import Relay

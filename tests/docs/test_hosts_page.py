@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from tests.docs.pages import script_of
-from tests.docs.test_stack_pages import IMAGE, site  # noqa: F401 - a fixture
+from tests.docs.stack_site import IMAGE, site  # noqa: F401 - a fixture
 from tests.support.engines import engine_of
 from tests.support.images import Registry, docker
 from tests.support.lab import ROOT

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import pytest
 
+from tests.docs.leak_page import COMMANDS, PAGE, leak_block
 from tests.docs.pages import bash, blocks, instead, sections, tools
 from tests.support.database import Database
 from tests.support.lab import BridgeProcess, Lab
@@ -19,47 +20,17 @@ from tests.support.swarm import PrivateSwarm
 
 pytestmark = pytest.mark.delivery
 
-_PAGE = "docs/how-to/a-credential-leaked.md"
-
-_COMMANDS = {
-    "window": ("", "--outside-windows"),
-    "value: write": ("A value in KV", "leaked="),
-    "value: destroy": ("A value in KV", "vault kv destroy"),
-    "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
-    "dynamic: now": ("A dynamic role", "--now"),
-    "dynamic: leases": ("A dynamic role", "vault list"),
-    "dynamic: label": ("A dynamic role", "docker secret inspect"),
-    "dynamic: revoke": ("A dynamic role", 'vault lease revoke -sync "$lease"'),
-    "dynamic: first": ("A dynamic role", "--revoke-first"),
-    "dynamic: all": ("A dynamic role", "-prefix"),
-    "dynamic: proof": ("A dynamic role", 'vault lease lookup "$lease"'),
-    "static: role": ("A static pair", "-field=username"),
-    "static: rotate_on": ("A static pair", "vault kv put"),
-    "static: rotate": ("A static pair", "rotate-role"),
-    "pipeline: lease": ("A lease that a pipeline wrote", "vault kv get"),
-    "pipeline: revoke": ("A lease that a pipeline wrote", "vault lease revoke"),
-    "own: tokens": ("The bridge's own credential", "auth/token/accessors"),
-    "mount: paths": ("A whole mount", "vault kv patch"),
-}
-"""Each command block's section, and a text that is unique to the block there."""
-
 Make = Callable[..., LeasedDatabase]
 
 
-def _block(name: str) -> str:
-    title, marker = _COMMANDS[name]
-    (matching,) = [block for block in blocks(sections(_PAGE)[title]) if marker in block]
-    return matching
-
-
 def test_no_command_of_the_page_is_left_out() -> None:
-    every = [block for text in sections(_PAGE).values() for block in blocks(text)]
-    assert sorted(every) == sorted(map(_block, _COMMANDS))
+    every = [block for text in sections(PAGE).values() for block in blocks(text)]
+    assert sorted(every) == sorted(map(leak_block, COMMANDS))
 
 
 def test_without_jq_no_value_is_written_awaited_or_destroyed(tmp_path) -> None:
     stubs = "PATH=; version=1; vault() { echo vault >> calls; }; sleep() { exit 9; }"
-    script = "\n".join((stubs, _block("value: write"), _block("value: destroy")))
+    script = "\n".join((stubs, leak_block("value: write"), leak_block("value: destroy")))
     bash(script, tmp_path, {}, 1)
     assert not (tmp_path / "calls").exists()
 
@@ -100,7 +71,7 @@ def _run(lab: Lab, names: tuple[str, ...], replacements: Mapping[str, str], code
         "DOCKER_HOST": lab.swarm.host,
         "BRIDGE_CONFIG": str(lab.config),
     }
-    script = "\n".join(["set -eu", *map(_block, names)])
+    script = "\n".join(["set -eu", *map(leak_block, names)])
     return bash(instead(script, replacements), lab.folder, environ, code)
 
 

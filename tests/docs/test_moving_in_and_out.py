@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.pages import for_a_test, script_of, steps
-from tests.docs.test_stack_pages import DATABASE, LEAVE, Site
+from tests.docs.stack_site import DATABASE, LEAVE, Site
 from tests.support.images import import_django
 from tests.support.processes import eventually
 from tests.support.relay import Relay

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.pages import blocks, for_a_test, instead, script_of, sections
-from tests.docs.test_stack_pages import ADD, APPLY, Site
+from tests.docs.stack_site import ADD, APPLY, Site
 from tests.support.processes import eventually
 
 pytestmark = [pytest.mark.delivery, pytest.mark.acceptance, pytest.mark.timeout(2400)]

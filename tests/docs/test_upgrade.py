@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.docs.pages import blocks, instead, sections
-from tests.docs.test_stack_pages import Site
+from tests.docs.stack_site import Site
 from tests.support.images import docker, import_bridge
 from tests.support.lab import ROOT, Lab
 from tests.support.logins import HEALTH, LoginLoad

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.pages import blocks, instead, script_of, sections, steps
-from tests.docs.test_stack_pages import CERTIFICATES, IMAGE, Site
+from tests.docs.stack_site import CERTIFICATES, IMAGE, Site
 from tests.support.images import import_bridge
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm

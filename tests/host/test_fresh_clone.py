@@ -9,9 +9,9 @@ import tempfile
 
 import pytest
 
+from tests.host.installed import postgres_packages
+from tests.host.operator_shell import SHELL_OF_AN_OPERATOR, assert_returns_to
 from tests.host.stand_in import StandInHost
-from tests.host.test_packages import postgres_packages
-from tests.host.test_servers import SHELL_OF_AN_OPERATOR, assert_returns_to
 from tests.support.lab import ROOT
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.alone, pytest.mark.timeout(3600)]

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from tests.host.installed import postgres_packages
+from tests.host.operator_shell import MAKE
 from tests.host.stand_in import StandInHost
-from tests.host.test_servers import MAKE
-from tests.support.requirements import postgres_programs, static_busybox
+from tests.support.requirements import static_busybox
 
 pytestmark = pytest.mark.delivery
 
@@ -22,14 +23,6 @@ _PYTHON_3_10 = """\
 [ "$1" = -V ] && exec echo Python 3.10.12
 exec /usr/bin/python3 -c "import sys; sys.version_info = (3, 10, 12); $2"
 """
-
-
-def postgres_packages(host: StandInHost) -> set[str]:
-    """Return the packages of the server; those of the client stay."""
-    programs = postgres_programs()
-    assert programs
-    names = {"postgresql", "postgresql-contrib", f"postgresql-{programs.parent.name}"}
-    return names & host.packages()
 
 
 def test_nothing_that_is_installed_listens_now_or_after_a_reboot(host: StandInHost) -> None:

@@ -2,34 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import sys
-from contextlib import suppress
-from dataclasses import asdict
-from pathlib import Path
 
 import pytest
 
-from tests.host.stand_in import StandInHost, State
-from tests.support.processes import eventually
+from tests.host.operator_shell import MAKE, SHELL_OF_AN_OPERATOR, assert_returns_to
+from tests.host.stand_in import StandInHost
 
 pytestmark = pytest.mark.delivery
-
-MAKE = f"make VENV={Path(sys.prefix)}"
-
-_CLOSED_PORT = "http://127.0.0.1:9"
-SHELL_OF_AN_OPERATOR = {
-    "BAO_ADDR": _CLOSED_PORT,
-    "VAULT_NAMESPACE": "production",
-    "VAULT_CACERT": "/nowhere.pem",
-    "PGHOSTADDR": "127.0.0.9",
-    "PGDATABASE": "production",
-    "DOCKER_TLS_VERIFY": "1",
-    "DOCKER_DRIVER": "zfs",
-    "http_proxy": _CLOSED_PORT,
-    "HTTP_PROXY": _CLOSED_PORT,
-}
-"""Variables with which a private server or its client fails, if it heeds them."""
 
 _IN_THE_PLAYGROUND = """\
 #!/bin/sh -e
@@ -51,15 +31,6 @@ manager.create_service("everywhere", replicas=None)
 manager.wait_running("everywhere", 2)
 os.kill(os.getpid(), signal.SIGKILL)
 """
-
-
-def assert_returns_to(host: StandInHost, before: State) -> None:
-    """What a killed command leaves is removed a moment later."""
-    with suppress(TimeoutError):
-        eventually(lambda: host.state() == before, 60)
-    after = asdict(host.state())
-    changes = {part: sorted(lines ^ after[part]) for part, lines in asdict(before).items()}
-    assert not any(changes.values()), json.dumps(changes, indent=1)
 
 
 def test_the_hosts_own_engine_notices_nothing(docker_host: StandInHost) -> None:

@@ -2,60 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Any
-
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from tests.integration.pki_engine import (
+    new_issuer,
+    pki,
+    pki_section,
+    serve,
+    served_certificate,
+    write_role,
+)
 from tests.support.granted import grant, labels_of
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 
-_FILES = {name: {"field": name} for name in ("certificate", "private_key", "ca_chain")}
-
-
-@pytest.fixture
-def pki(lab: Lab) -> Iterator[str]:
-    """Return the mount of an engine with an issuer and the role ``web``."""
-    mount = f"pki-{lab.prefix}x"
-    lab.vault.put(f"sys/mounts/{mount}", type="pki", config={"max_lease_ttl": "100h"})
-    _new_issuer(lab, mount, "first")
-    _role(lab, mount, "web")
-    yield mount
-    lab.vault.unmount(mount)
-
-
-def _new_issuer(lab: Lab, mount: str, name: str) -> None:
-    root = {"common_name": name, "issuer_name": name, "ttl": "50h", "key_type": "ec"}
-    lab.vault.put(f"{mount}/root/generate/internal", **root)
-    lab.vault.put(f"{mount}/config/issuers", default=name)
-
-
-def _role(lab: Lab, mount: str, name: str, **more: Any) -> None:
-    names = {"allowed_domains": "shop.test", "allow_subdomains": True}
-    lab.vault.put(f"{mount}/roles/{name}", **names, key_type="ec", ttl="10h", **more)
-
-
-def _section(mount: str, **more: Any) -> dict[str, Any]:
-    return {"mount": mount, "role": "web", "common_name": "www.shop.test", **more}
-
-
-def _serve(lab: Lab, mount: str, **more: Any) -> None:
-    section = _section(mount, **more)
-    lab.issued("tls", {"web": {}}, pki=section, files=_FILES, lease={"grace": "1s"})
-    grant(lab)
-
-
-def _served(lab: Lab) -> x509.Certificate:
-    """Return the task's certificate, after checking it against its key and chain."""
-    pem, key, chain = (lab.swarm.read(lab.name("web"), lab.name(f"tls_{f}"))[0] for f in _FILES)
-    lab.canaries.append(key.splitlines()[1])
-    certificate = x509.load_pem_x509_certificate(pem.encode())
-    assert certificate.public_key() == load_pem_private_key(key.encode(), None).public_key()
-    certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(chain.encode()))
-    return certificate
+__all__ = ["pki"]  # fixtures
 
 
 def _is_revoked(lab: Lab, mount: str, certificate: x509.Certificate) -> bool:
@@ -66,11 +28,11 @@ def _is_revoked(lab: Lab, mount: str, certificate: x509.Certificate) -> bool:
 
 def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pki: str) -> None:
     lab.service("web")
-    _serve(lab, pki, alt_names=["api.shop.test"], ip_sans=["127.0.0.1"], ttl="5h", revoke=True)
+    serve(lab, pki, alt_names=["api.shop.test"], ip_sans=["127.0.0.1"], ttl="5h", revoke=True)
     lab.cli("check")
     assert lab.name("web") in lab.cli("plan", code=None)
     lab.sync()
-    first = _served(lab)
+    first = served_certificate(lab)
     names = first.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     assert {str(name.value) for name in names} == {"www.shop.test", "api.shop.test", "127.0.0.1"}
     (lease,) = lab.status()["tls"]["leases"]
@@ -79,9 +41,9 @@ def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pk
     assert int(lease["serial"].replace(":", ""), 16) == first.serial_number
     assert lease["lease_ends"] == f"{first.not_valid_after_utc:%Y-%m-%dT%H:%M:%SZ}"
 
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
     lab.sync()
-    second = _served(lab)
+    second = served_certificate(lab)
     assert second.issuer.rfc4514_string() == "CN=second"
     assert (_is_revoked(lab, pki, first), _is_revoked(lab, pki, second)) == (True, False)
 
@@ -90,7 +52,7 @@ def test_a_new_issuer_and_a_revocation_each_bring_a_new_certificate(lab: Lab, pk
     lab.vault.put(f"{pki}/revoke", serial_number=lease["serial"])
     bridge.wait_for("minted", reason="LeaseVanished", version=3)
     bridge.wait_for("good", version=3)
-    assert not _is_revoked(lab, pki, _served(lab))
+    assert not _is_revoked(lab, pki, served_certificate(lab))
 
 
 def _cross_sign(lab: Lab, mount: str, parent: str, csr: str, name: str) -> None:
@@ -110,14 +72,14 @@ def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
     csr = lab.vault.put(f"{pki}/intermediate/generate/internal", **names)["data"]["csr"]
     _cross_sign(lab, pki, "first", csr, "signer")
     lab.vault.put(f"{pki}/issuer/signer", issuer_name="signer", manual_chain=["self", "first"])
-    _role(lab, pki, "web", issuer_ref="signer")
+    write_role(lab, pki, "web", issuer_ref="signer")
     lab.service("web", replicas=1)
-    lab.issued("leaf", {}, pki=_section(pki), template="{{ certificate }}{{ private_key }}")
-    _serve(lab, pki)
+    lab.issued("leaf", {}, pki=pki_section(pki), template="{{ certificate }}{{ private_key }}")
+    serve(lab, pki)
     if not may_read_issuers:
         lab.vault.policy(lab.name("policy"), lab.cli("policy").replace("/issuer/*", "/unused"))
     lab.sync()
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
     _cross_sign(lab, pki, "second", csr, "crossed")
     lab.sync()
     assert lab.versions("tls_ca_chain") == {1}  # the signer's chain is as it was
@@ -135,45 +97,49 @@ def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
 
 def test_without_revoke_the_former_certificate_is_shown_as_valid(lab: Lab, pki: str) -> None:
     lab.service("web")
-    _serve(lab, pki)
+    serve(lab, pki)
     assert f"{pki}/revoke" not in lab.cli("policy")
     lab.sync()
-    first = _served(lab)
+    first = served_certificate(lab)
     assert "set `revoke: true`" in lab.run("rotate", lab.name("tls"), "--now", code=3).stderr
     lab.cli("rotate", lab.name("tls"))
     lab.sync()
-    second = _served(lab)
+    second = served_certificate(lab)
     assert not _is_revoked(lab, pki, first)
     assert [lease["version"] for lease in lab.status()["tls"]["leases"]] == [1, 2]
     assert "ended" not in labels_of(lab, "tls_ca_chain")[1] | labels_of(lab, "tls_certificate")[1]
 
-    _serve(lab, pki, revoke=True)
+    serve(lab, pki, revoke=True)
     lab.sync()
-    assert [_is_revoked(lab, pki, lease) for lease in (first, second, _served(lab))] == [1, 1, 0]
+    assert [_is_revoked(lab, pki, lease) for lease in (first, second, served_certificate(lab))] == [
+        1,
+        1,
+        0,
+    ]
 
 
 def test_configuration_error_is_named_and_holds_only_its_secret(lab: Lab, pki: str) -> None:
-    _role(lab, pki, "leased", generate_lease=True)
-    _role(lab, pki, "fixed", not_after="2099-01-01T00:00:00Z")
-    _role(lab, pki, "unstored", no_store=True)
+    write_role(lab, pki, "leased", generate_lease=True)
+    write_role(lab, pki, "fixed", not_after="2099-01-01T00:00:00Z")
+    write_role(lab, pki, "unstored", no_store=True)
     lab.vault.put(f"sys/mounts/{pki}-empty", type="pki")
-    _role(lab, f"{pki}-empty", "web")
+    write_role(lab, f"{pki}-empty", "web")
     held = {
-        "role": (_section(pki, role="wep"), "there is no role wep"),
-        "mount": (_section("nothing"), "nothing is mounted at nothing/"),
-        "issuer": (_section(f"{pki}-empty"), "no default issuer"),
-        "leased": (_section(pki, role="leased"), "generate_lease=false"),
-        "fixed": (_section(pki, role="fixed"), "a new one gains nothing"),
-        "name": (_section(pki, common_name="other.test"), "does not allow other.test"),
-        "long": (_section(pki, ttl="60h"), "give the role a new issuer, or lower `ttl`"),
+        "role": (pki_section(pki, role="wep"), "there is no role wep"),
+        "mount": (pki_section("nothing"), "nothing is mounted at nothing/"),
+        "issuer": (pki_section(f"{pki}-empty"), "no default issuer"),
+        "leased": (pki_section(pki, role="leased"), "generate_lease=false"),
+        "fixed": (pki_section(pki, role="fixed"), "a new one gains nothing"),
+        "name": (pki_section(pki, common_name="other.test"), "does not allow other.test"),
+        "long": (pki_section(pki, ttl="60h"), "give the role a new issuer, or lower `ttl`"),
     }
     issued = {
-        "short": (_section(pki, ttl="10m"), "raise `ttl`"),
-        "unstored": (_section(pki, role="unstored", revoke=True), "no_store=false"),
+        "short": (pki_section(pki, ttl="10m"), "raise `ttl`"),
+        "unstored": (pki_section(pki, role="unstored", revoke=True), "no_store=false"),
     }
     for name, (section, _) in (held | issued).items():
         lab.issued(name, {}, pki=section, format="json")
-    lab.issued("key", {}, pki=_section(pki), template="{{ private_key }}")
+    lab.issued("key", {}, pki=pki_section(pki), template="{{ private_key }}")
     grant(lab)
     findings = lab.json("check", code=3)["findings"]
     errors = {f["where"]: f["message"] for f in findings if f["level"] == "error"}

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from bridge.errors import Exit
-from tests.integration.test_status_in_vault import enable, wait
+from tests.integration.vault_status import enable, wait
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery

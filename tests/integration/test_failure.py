@@ -9,19 +9,13 @@ from typing import Any
 import pytest
 
 from bridge.model.swarm.service import LATELY
+from tests.integration.poison import POISON
 from tests.support.inbox import WebInbox
 from tests.support.lab import Lab
 from tests.support.log_lines import log_lines
 from tests.support.processes import eventually
 from tests.support.swarm import SLEEP
 
-ILL = "it took poison"
-POISON = [
-    "sh",
-    "-c",
-    f"""grep -q poison /run/secrets/pw && {{ echo {ILL}; exit 3; }}
-    {SLEEP}""",
-]
 LATE_POISON = [
     "sh",
     "-c",

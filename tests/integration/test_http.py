@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import signal
 
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 from tests.support.scrapes import Scrapes

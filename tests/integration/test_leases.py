@@ -7,7 +7,6 @@ import signal
 import time
 from collections.abc import Callable
 from contextlib import closing
-from datetime import UTC, datetime
 from functools import partial
 
 import pytest
@@ -16,6 +15,7 @@ from bridge.config import load
 from bridge.model.stored.requests import Until
 from bridge.operate.follow import NotFollowed, follow
 from bridge.servers.swarm import Swarm
+from tests.integration.windows import closed_window
 from tests.support.inbox import WebInbox
 from tests.support.lab import ALONE, BridgeProcess, Lab
 from tests.support.leases import ASKS, LeasedDatabase
@@ -241,7 +241,7 @@ def test_rotation_before_max_ttl_overrides_a_closed_window(lab: Lab, make: Make)
     leased = make(
         default_ttl="15s",
         max_ttl="90s",
-        rollout={"timeout": "20s", "windows": [{"allow": _closed_window()}]},
+        rollout={"timeout": "20s", "windows": [{"allow": closed_window()}]},
     )
     leased.first()
     bridge = lab.start()
@@ -253,12 +253,6 @@ def test_rotation_before_max_ttl_overrides_a_closed_window(lab: Lab, make: Make)
     assert (totals.refused, totals.other) == (0, 0), load.refusals() + load.others()
     assert {line["reason"] for line in bridge.lines("minted")} == {"ForcedByExpiry"}
     assert {line["reason"] for line in bridge.lines("forced")} == {"ForcedByExpiry"}
-
-
-def _closed_window() -> str:
-    """Return a window that does not open for hours."""
-    hour = (datetime.now(UTC).hour + 6) % 24
-    return f"{hour:02}:00-{hour:02}:30"
 
 
 def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_target(

@@ -20,7 +20,7 @@ from bridge.model.stored.requests import Pause
 from bridge.report.policy.rules import reader_parts
 from bridge.report.vault_status import pages
 from bridge.sources.kv.source import KvPrefix
-from tests.integration.test_status_documents import Scene, writes
+from tests.integration.status_writer import Scene, writes
 from tests.support.builders import BORN, desired_of, wanted
 from tests.support.proxy import Proxy
 

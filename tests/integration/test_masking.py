@@ -13,7 +13,7 @@ from bridge.config import load
 from bridge.errors import VaultError
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
-from tests.integration.test_status_in_vault import enable, wait
+from tests.integration.vault_status import enable, wait
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 from tests.support.scrapes import Scrapes

@@ -10,8 +10,8 @@ import pytest
 from bridge.errors import Exit
 from tests.chaos.judge import names_task
 from tests.chaos.watcher import down_nodes
-from tests.integration.test_status_in_vault import enable
-from tests.integration.test_ways_to_run_jobs import JOB, ONCE, SERVER, Site
+from tests.integration.job_site import JOB, ONCE, SERVER, Site
+from tests.integration.vault_status import enable
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 

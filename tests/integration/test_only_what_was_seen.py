@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 from psycopg.sql import SQL, Identifier
 
-from tests.integration.test_advice_in_vault import Team
+from tests.integration.vault_team import Team
 from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually

@@ -6,8 +6,8 @@ import pytest
 
 from bridge.publish.vault_status.writer import MAX_OUTDATED
 from bridge.sources.kv.source import KvPath
-from tests.integration.test_status_documents import scene  # noqa: F401 - a fixture
-from tests.integration.test_status_in_vault import enable, wait
+from tests.integration.status_writer import scene  # noqa: F401 - a fixture
+from tests.integration.vault_status import enable, wait
 from tests.support.builders import desired_of, wanted
 from tests.support.swarm import SLEEP
 

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from tests.integration.test_certificates import _new_issuer, _role, _serve
-from tests.integration.test_status_in_vault import enable
+from tests.integration.pki_engine import new_issuer, serve, write_role
+from tests.integration.vault_status import enable
 from tests.support.lab import Lab
 from tests.support.prefix import strip_prefix
 
@@ -50,14 +50,14 @@ def test_a_revoked_issuer_is_found_by_a_crl_address_with_a_prefix(lab: Lab, pref
         lab.vault.put(f"sys/mounts/{each}", type="pki", config={"max_lease_ttl": "100h"})
     crl = f"https://gateway.test{prefix}/v1/{root}/crl"
     lab.vault.put(f"{root}/config/urls", crl_distribution_points=[crl])
-    _new_issuer(lab, root, "root")
+    new_issuer(lab, root, "root")
     names = {"common_name": "intermediate", "key_type": "ec"}
     csr = lab.vault.put(f"{mount}/intermediate/generate/internal", **names)["data"]["csr"]
     signed = lab.vault.put(f"{root}/root/sign-intermediate", csr=csr, ttl="40h", **names)["data"]
     lab.vault.put(f"{mount}/intermediate/set-signed", certificate=signed["certificate"])
-    _role(lab, mount, "web")
+    write_role(lab, mount, "web")
     lab.service("web", replicas=0)
-    _serve(lab, mount)
+    serve(lab, mount)
     lab.cli("check")
     lab.vault.put(f"{root}/revoke", serial_number=signed["serial_number"])
     assert "is revoked" in json.dumps(lab.json("check", code=3))

@@ -10,7 +10,7 @@ from typing import Self
 
 import pytest
 
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import eventually

@@ -14,7 +14,7 @@ from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 from tests.support.swarm import LONG_MONITOR

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.docs.pages import bash, blocks, sections, tools
-from tests.integration.test_status_in_vault import PAGE, token_for, wait
+from tests.integration.vault_status import PAGE, token_for, wait
 from tests.support.processes import eventually
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import LIVE_STATES
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 from tests.support.swarm import LONG_MONITOR

@@ -9,8 +9,8 @@ from contextlib import closing
 import pytest
 
 from tests.docs.pages import bash, tools
-from tests.integration.test_certificates import _FILES, _new_issuer, _section, _served
-from tests.integration.test_certificates import pki as pki  # noqa: PLC0414 - a fixture
+from tests.integration.pki_engine import FILES, new_issuer, pki_section, served_certificate
+from tests.integration.pki_engine import pki as pki  # noqa: PLC0414 - a fixture
 from tests.support.granted import grant
 from tests.support.leases import ASKS, LeasedDatabase
 from tests.support.processes import eventually
@@ -110,10 +110,10 @@ def with_status_rights(lab):
 def test_a_revoked_issuer(lab, pki):
     lab.service("web")
     as_user(lab, f"vault patch -field=issuer_ref {pki}/roles/web issuer_ref=first")
-    lab.issued("tls", {"web": {}}, pki=_section(pki), files=_FILES)
+    lab.issued("tls", {"web": {}}, pki=pki_section(pki), files=FILES)
     grant(lab, status={"mount": lab.mount})
     lab.start().wait_for("good")
-    _new_issuer(lab, pki, "second")
+    new_issuer(lab, pki, "second")
 
     as_user(lab, f"vault write -f -field=revocation_time {pki}/issuer/first/revoke")
     eventually(lambda: row(lab).get("to_do"))
@@ -125,4 +125,4 @@ def test_a_revoked_issuer(lab, pki):
     as_user(lab, vault_command(held["to_do"]).replace("ISSUER", "second"))
     eventually(lambda: (row(lab)["state"], row(lab)["running_version"]) == ("Synced", 2))
     as_user(lab, f"vault-bridge list --status {lab.mount}/bridge-status")
-    assert _served(lab).issuer.rfc4514_string() == "CN=second"
+    assert served_certificate(lab).issuer.rfc4514_string() == "CN=second"

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.integration.test_status_in_vault import enable, wait
+from tests.integration.vault_status import enable, wait
 from tests.support.swarm import SLEEP
 
 pytestmark = pytest.mark.delivery

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import Exit
-from tests.integration.test_ways_to_run_jobs import SERVER, Site
+from tests.integration.job_site import SERVER, Site
 from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.nodes import MultiNodeSwarm

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from requests import HTTPError
 
-from tests.integration.test_certificates import _FILES, _section, pki  # noqa: F401 - a fixture
-from tests.integration.test_status_in_vault import enable, first, stored, wait
+from tests.integration.pki_engine import FILES, pki, pki_section  # noqa: F401 - a fixture
+from tests.integration.vault_status import enable, first, stored, wait
 from tests.support.lab import Lab
 from tests.support.leases import ASKS
 from tests.support.processes import eventually
@@ -216,7 +216,7 @@ def test_the_trigger_is_written_with_check_and_set_and_a_refusal_is_printed(lab)
 @pytest.mark.delivery
 def test_wait_takes_the_path_of_a_certificate(lab, pki):  # noqa: F811
     lab.service("web", replicas=1)
-    lab.issued("tls", {"web": {}}, pki=_section(pki), files=_FILES)
+    lab.issued("tls", {"web": {}}, pki=pki_section(pki), files=FILES)
     enable(lab, lab.mount)
     lab.start()
     eventually(lambda: lab.versions("tls_certificate"))

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.integration.test_failure import POISON
+from tests.integration.poison import POISON
 from tests.support.lab import Lab
 
 pytestmark = pytest.mark.delivery

@@ -2,106 +2,20 @@
 
 from __future__ import annotations
 
-import re
-import signal
-import subprocess
-
 import pytest
-import yaml
 
 from bridge.errors import Exit
-from bridge.setup.first_config import Answers, config_text
-from tests.integration.test_status_in_vault import enable, wait
-from tests.support.deploy_loop import Deployer
+from tests.integration.job_site import JOB, ONCE, SERVER, Site
+from tests.integration.vault_status import enable, wait
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
 pytestmark = pytest.mark.delivery
 
 UNUSED = ("--until", "unused")
-LOG_RUN = "cat /run/secrets/key >>/runs/$NAME; echo >>/runs/$NAME"
-JOB = f"grep -q bad /run/secrets/key && exit 3; {LOG_RUN}"
 TIMER = f"sleep 6; {JOB}"
 """Its runs outlast the bake, and fail at their end."""
-SERVER = f"trap 'exit 0' TERM; {JOB}; until [ -e /runs/stop ]; do sleep 0.3; done"
-ONCE = {"restart_policy": {"condition": "none"}}
 CRONJOB = {**ONCE, "replicas": 0, "labels": {"swarm.cronjob.enable": "true"}}
-
-
-class Site:
-    """A stack on the secret ``key``. Each run that works notes its value."""
-
-    def __init__(self, lab, services):
-        self.lab = lab
-        self.runs = lab.folder / "runs"
-        self.runs.mkdir()
-        self.rollout = yaml.safe_load(config_text(Answers(address="https://vault")))["rollout"]
-        self.rollout |= {"bake": "2s", "max_in_flight": 3, "services": {}}
-        lab.settings(rollout=self.rollout)
-        document = {
-            "services": {name: self._service(name, *rest) for name, rest in services.items()},
-            "secrets": {"key": {"external": True, "name": lab.name("key")}},
-            "networks": {"host": {"external": True, "name": "host"}},
-        }
-        self.deployer = Deployer(lab, "shop", document)
-
-    def _service(self, name, script, deploy):
-        return {
-            "image": IMAGE,
-            "command": ["sh", "-c", script.replace("$NAME", name)],
-            "volumes": [f"{self.runs}:/runs"],
-            "networks": ["host"],
-            "secrets": ["key"],
-            "stop_grace_period": "1s",
-            "deploy": {"endpoint_mode": "dnsrr", "update_config": {"monitor": "1s"}, **deploy},
-        }
-
-    def name(self, service):
-        return self.lab.name(f"shop_{service}")
-
-    def write(self, value):
-        self.lab.vault.write(self.lab.mount, "key", password=value)
-
-    def docker(self, *words):
-        environ = self.lab.environ(DOCKER_HOST=self.lab.swarm.host)
-        subprocess.run(["docker", *words], env=environ, check=True, capture_output=True)
-
-    def force(self, service, *options):
-        words = ("--detach", "--no-resolve-image", "--force", *options, self.name(service))
-        self.docker("service", "update", *words)
-
-    def values(self, service):
-        file = self.runs / service
-        return file.read_text().split() if file.exists() else []
-
-    def runs_with(self, value, service, start=lambda: None):
-        """Start a service as its scheduler does, and await a further run that works."""
-        before = len(self.values(service))
-        start()
-        eventually(lambda: value in self.values(service)[before:])
-
-    def is_at_zero(self, service):
-        (mode,) = self.lab.swarm.service(self.name(service))["Spec"]["Mode"].values()
-        return 0 in mode.values()
-
-    def status_of(self, service):
-        listed = self.lab.status(code=None)["key"]["services"]
-        return next(entry for entry in listed if entry["name"] == self.name(service))
-
-    def advised_command(self, service):
-        """Return a function that runs the first Docker command that `status` gives a service."""
-        pattern = rf"`docker (service [^`]*{self.name(service)}\b[^`]*)`"
-        eventually(lambda: re.search(pattern, self.to_do()))
-        command = re.search(pattern, self.to_do())[1]
-        return lambda: self.docker(*command.split())
-
-    def to_do(self):
-        return self.lab.status(code=None)["key"]["to_do"]
-
-    def configure(self, bridge, service, **keys):
-        self.rollout["services"][self.name(service)] = keys
-        self.lab.write_config()
-        bridge.signal(signal.SIGHUP)
 
 
 def whole_table(lab):

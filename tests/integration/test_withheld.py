@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.integration.test_status_in_vault import PICKY, enable, first, stored, wait
+from tests.integration.vault_status import PICKY, enable, first, stored, wait
 from tests.support.processes import eventually
 
 

@@ -4,11 +4,11 @@ import pytest
 
 from bridge.operate.requests import WishRefused
 from bridge.sources.kv.source import KvPath
-from tests.model import test_leased
+from tests.model import leased_model
+from tests.model.kv_model import Model
 from tests.model.machine import NAMES
 from tests.model.promises import ids
 from tests.model.runs import EITHER, in_batches, run, run_batch, step
-from tests.model.test_model import Model
 from tests.support.commands import at_rest, operator_beside, run_command
 from tests.support.requests import PATH, WITH_REQUESTS
 
@@ -106,7 +106,7 @@ def test_many_random_examples(batch):
 )
 def test_a_request_after_an_unread_write_to_rotate_on(command, code, generation):
     """A command without a name is a request in Vault."""
-    model = test_leased.at_rest(["rollback", "rollback"])
+    model = leased_model.at_rest(["rollback", "rollback"])
     model.settings = at_rest(WITH_REQUESTS)
     if "approve" in command:
         model.close_window(3600)

@@ -14,7 +14,7 @@ from tests.support.commands import at_rest, read_by_leader, run_command
 from tests.support.fakes import POISON, Crash
 from tests.support.fakes.store import secrets_of
 from tests.support.requests import WITH_REQUESTS
-from tests.unit.operate.test_from_vault import Requested
+from tests.unit.operate.request_site import Requested
 
 
 class Resting(Requested):

@@ -6,8 +6,8 @@ import pytest
 
 from bridge.report.vault_status.documents import SECRETS
 from tests.model.claims import DELAY
-from tests.model.test_files import Files
-from tests.model.test_model import Model
+from tests.model.files_model import Files
+from tests.model.kv_model import Model
 from tests.support.fakes import FIRST, POISON
 
 SETTINGS = {"in_flight": 1, "everybody": False, "lags": False, "keep": 2}

@@ -8,14 +8,12 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
+from tests.model.deploy_models import Deploys
+from tests.model.exits import RUN, at_rest, succeeds_within
+from tests.model.kv_model import Model
 from tests.model.machine import NAMES
 from tests.model.runs import in_batches, run_batch, step
-from tests.model.test_deploys import Deploys
-from tests.model.test_model import Model
 from tests.support.fakes import DUD, FATAL, HASTY, LATE, POISON
-
-RUN = 8
-"""Seconds after which a worker exits; its bake is longer."""
 
 
 class Exits(Model):
@@ -43,16 +41,6 @@ def test_many_random_examples(batch):
     run_batch(Exits, batch, examples=100, steps=30)
 
 
-def at_rest(action="rollback", replicas=2, model_class=Model):
-    """Return a model whose services have baked, with a bake that outlasts a worker's run."""
-    model = model_class()
-    model.begin((action,) * 3, (replicas,) * 3, 3, everybody=False, lags=False, keep=2)
-    model.cycles_come_to_rest()
-    rollout = replace(model.desired.rollout, bake=RUN + 4.0)
-    model.desired = replace(model.desired, rollout=rollout)
-    return model
-
-
 def with_a_worker(*args, **kwargs):
     """Return such a model in which ``a`` has begun to exit by design."""
     model = at_rest(*args, **kwargs)
@@ -69,14 +57,6 @@ def newest(model):
 def blame_of(model, name="a"):
     mark = newest(model).asides.get(model.ids[name])
     return mark and mark.by
-
-
-def succeeds_within(model, seconds):
-    for _ in range(seconds):
-        model.time_passes(1)
-        if model.wait_succeeds("db"):
-            return True
-    return False
 
 
 @pytest.mark.parametrize("replicas", [1, 3])

@@ -10,13 +10,13 @@ import pytest
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
 from bridge.report.vault_status.verdict import Goal
+from tests.model.advised_models import Advised, LeasedAdvised
+from tests.model.deploy_models import Deploys, FileDeploys, LeasedDeploys
+from tests.model.files_model import Files
 from tests.model.kinds import KindDeploys, Kinds
-from tests.model.test_advice import Advised, LeasedAdvised
-from tests.model.test_clean_ups import TidyDeploys, TidyLeasedDeploys
-from tests.model.test_deploys import Deploys, FileDeploys, LeasedDeploys
-from tests.model.test_files import Files
-from tests.model.test_leased import LeasedModel
-from tests.model.test_model import Model
+from tests.model.kv_model import Model
+from tests.model.leased_model import LeasedModel
+from tests.model.tidy_models import TidyDeploys, TidyLeasedDeploys
 from tests.model.trace import Trace
 
 WAVES = (("[ac]",), ("b",))

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.reasons import Reason
+from tests.model.exits import at_rest, succeeds_within
 from tests.model.kinds import FORMS, JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
 from tests.model.promises import ids
 from tests.model.runs import EITHER, in_batches, run, run_batch
-from tests.model.test_exits import at_rest, succeeds_within
 from tests.support.fakes import FLAWED, POISON
 from tests.support.fakes.store import count_of
 

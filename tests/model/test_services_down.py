@@ -12,10 +12,10 @@ from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import LATELY
 from bridge.report.status.exits import exit_code
-from tests.model.test_leased import at_rest
-from tests.model.test_model import Model
+from tests.model.kv_model import Model
+from tests.model.leased_model import at_rest
 from tests.support.fakes import POISON
-from tests.unit.decide.rollout.test_repairs import Shop, secret
+from tests.unit.decide.rollout.repair_shop import Shop, secret
 
 ACTIONS = ["pause", "rollback", "continue"]
 

@@ -6,8 +6,8 @@ import pytest
 
 from tests.chaos.audit import Survivor, false_report
 from tests.chaos.record import Kill, Record, Use
-from tests.unit.evidence.test_audit_page import DAY, START, page_at, record
-from tests.unit.evidence.test_validity import FAILED, REVOKED, ROTATED
+from tests.unit.evidence.audit_scenes import DAY, START, page_at, record
+from tests.unit.evidence.validity_scenes import FAILED, REVOKED, ROTATED
 
 ENDED = record("credential_ended", 1, 15)
 TRUE = [*ROTATED, REVOKED, FAILED | {"message": "Vault cannot revoke it"}]

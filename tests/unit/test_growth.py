@@ -5,11 +5,8 @@ Cost is counted in bytecode instructions, so that neither the machine nor its lo
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from dataclasses import replace
-from types import FrameType
-from typing import Any
 
 import pytest
 
@@ -42,6 +39,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.instructions import instructions
 
 SMALL = 16
 TIMES = 10
@@ -168,29 +166,6 @@ def busy(memory: Memory, world: World) -> Memory:
         for service in world.swarm.services
     }
     return replace(memory, rolls=rolls, backoffs=backoffs)
-
-
-def instructions(action: Callable[[], object]) -> int:
-    """Return how many bytecode instructions an action runs."""
-    count = 0
-
-    def on_instruction(_frame: FrameType, _event: str, _argument: Any) -> None:
-        """Python calls this millions of times, so it does nothing else. A return counts as one."""
-        nonlocal count
-        count += 1
-
-    def on_call(frame: FrameType, _event: str, _argument: Any) -> Callable[..., Any]:
-        frame.f_trace = on_instruction  # first, or Python 3.13 skips a function's first call
-        frame.f_trace_opcodes, frame.f_trace_lines = True, False
-        return on_instruction
-
-    before = sys.gettrace()
-    sys.settrace(on_call)
-    try:
-        action()
-    finally:
-        sys.settrace(before)
-    return count
 
 
 def cost(build: _Build, count: int, step: _Step) -> int:

@@ -33,7 +33,7 @@ from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, generation_secret, service_of, task_of
 from tests.support.builders import ROLE as DYNAMIC
 from tests.support.fakes import Clock, FakeSwarm
-from tests.unit.decide.credentials.test_certificates import certificate
+from tests.unit.decide.credentials.certificate_scenes import certificate
 
 STATIC = StaticRoles("", "database", ("a", "b"))
 TTL = 30.0

@@ -7,20 +7,10 @@ from typing import Any
 import pytest
 
 from bridge.check.swarm import lack_of_room
+from tests.unit.check.nodes import node
 
 PORT = {"Ports": [{"PublishedPort": 80, "PublishMode": "host"}]}
 INGRESS = {"Ports": [{"PublishedPort": 80, "PublishMode": "ingress"}]}
-
-
-def node(number: int, role: str = "worker", **changes: Any) -> dict[str, Any]:
-    """Return a node that is ready."""
-    spec = {"Role": role, "Availability": "active", "Labels": {"zone": f"z{number}"}}
-    return {
-        "ID": f"n{number}",
-        "Spec": {**spec, **changes},
-        "Status": {"State": "ready", "Addr": f"10.0.0.{number}"},
-        "Description": {"Hostname": f"host{number}", "Platform": {"Architecture": "x86_64"}},
-    }
 
 
 def lack(

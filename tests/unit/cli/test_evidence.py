@@ -14,8 +14,8 @@ from bridge.cli.evidence import NoEvidence, _signature_notes
 from bridge.errors import VaultUnreachable
 from bridge.evidence.chain import Verdict
 from bridge.model.stored.audit_head import AUDIT
-from tests.unit.evidence.test_audit_page import DAY, RECORDS, START, record
-from tests.unit.evidence.test_chain import chained
+from tests.unit.evidence.audit_scenes import DAY, RECORDS, START, record
+from tests.unit.evidence.chains import chained
 
 
 def _run(*arguments: str, text: str = "") -> Result:

@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from bridge.cli import cli
 from bridge.evidence.chain import Line, head_after, linked, verify
-from tests.unit.evidence.test_audit_page import RECORDS
-from tests.unit.evidence.test_chain import chained
-from tests.unit.evidence.test_reader import jsonl
+from tests.unit.evidence.audit_scenes import RECORDS
+from tests.unit.evidence.chains import chained
+from tests.unit.evidence.record_files import jsonl
 
 CHAIN, HEAD = chained([{**record, "instance": "default"} for record in RECORDS])
 

@@ -16,9 +16,7 @@ from bridge.errors import ConfigError
 from bridge.setup.stack import template
 from bridge.sidecar.guarding import is_guarded
 from bridge.sources.kv.source import KvPath
-
-ADDRESS = "https://vault.example.net:8200"
-NONE = dict.fromkeys(("VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT", "DOCKER_HOST"))
+from tests.unit.cli.init_options import ADDRESS, NONE
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.setup.render import keys_in_configuration, keys_in_files
 from tests.support.builders import world_of
-from tests.unit.setup.test_render import stack_of
+from tests.unit.setup.stacks import stack_of
 
 KV = {"mount": "secret", "path": "db"}
 FILES = {"user": {"field": "user"}, "all": {"format": "json"}}

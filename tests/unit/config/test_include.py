@@ -12,7 +12,7 @@ from bridge.config.include import read_whole
 from bridge.config.one_file import one_file, written
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import FileFields
-from tests.unit.config.test_load import ROOT
+from tests.unit.config.samples import ROOT
 
 MAIN = """\
 include: [conf.d/*.yaml]

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bridge.report.policy import creds_rules, rules_of
-from tests.unit.config.test_load import CANARY, Read
+from tests.unit.config.samples import CANARY, Read
 
 _BASE = """\
 vault:

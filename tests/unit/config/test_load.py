@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
-from bridge.config import Configuration, SwarmPart, json_schema, load, load_swarm
+from bridge.config import SwarmPart, json_schema, load, load_swarm
 from bridge.config.rules import contradictions
 from bridge.config.yaml_file import Source
 from bridge.errors import ConfigError
@@ -29,33 +29,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
 from bridge.sources.kv.source import KvPath
-
-ROOT = Path(__file__).parents[3]
-CANARY = "c4n4ry-0f-a-credential"
-
-BASE = """\
-vault: {address: "https://vault:8200", auth: {method: token, token_file: /t}}
-"""
-
-
-class Read:
-    """Writes a file and loads it."""
-
-    def __init__(self, folder: Path) -> None:
-        self.file = folder / "bridge.yaml"
-
-    def __call__(self, text: str, **environ: str) -> Configuration:
-        self.file.write_text(text)
-        return load(str(self.file), environ)
-
-    def refused(self, text: str, **environ: str) -> list[str]:
-        """Return the problems as ``line key: message``, without the file."""
-        with pytest.raises(ConfigError) as raised:
-            self(text, **environ)
-        assert CANARY not in str(raised.value) + repr(raised.value)
-        assert raised.value.__cause__ is None
-        assert raised.value.__suppress_context__ or raised.value.__context__ is None
-        return [str(p).removeprefix(f"{self.file}:") for p in raised.value.problems]
+from tests.unit.config.samples import BASE, CANARY, ROOT, Read
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
-from tests.unit.config.test_load import BASE, CANARY, Read
+from tests.unit.config.samples import BASE, CANARY, Read
 
 
 def _prechecked(written: str) -> str:

@@ -10,7 +10,7 @@ import pytest
 
 from bridge.config import load
 from tests.bench.stubs import configuration
-from tests.unit.test_growth import instructions
+from tests.unit.instructions import instructions
 
 SMALL, TIMES, MOST = 40, 10, 1.05
 PEAK = 3.3

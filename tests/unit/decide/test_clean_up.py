@@ -21,7 +21,7 @@ from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import secret_of
 from tests.support.fakes import POISON, Crash
 from tests.support.fakes.store import secrets_of
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
 
 TTL = 30
 TEAMS = "io.portainer.accesscontrol.teams"

@@ -13,7 +13,7 @@ from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.store import with_count
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
 
 
 class Split(Stack):

@@ -11,47 +11,23 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from bridge.evidence.chain import Fault, Verdict
-from bridge.evidence.histories import History, histories_of
+from bridge.evidence.chain import Fault
+from bridge.evidence.histories import histories_of
 from bridge.evidence.public_key import BadPublicKey, checks_with
 from bridge.evidence.reader import RecordFilter
-from bridge.evidence.report import COLUMNS, Report, csv_of, page_of, row_of, who
-from bridge.model.text.times import instant, timestamp
-
-DAY = 86400.0
-START = instant("2026-11-01T00:00:00Z") / 1e9
-
-
-def record(act: str, version: int, day: float, **more: Any) -> dict[str, Any]:
-    """Return a record of the secret ``db``; a version is a day old when it is mirrored."""
-    created = {"created": timestamp(START + (day - 1) * DAY)} if act == "mirrored" else {}
-    return {
-        "act": act,
-        "outcome": "done",
-        "at": timestamp(START + day * DAY),
-        **created,
-        "secret": "db",
-        "version": version,
-        "rotation": f"db@{version}-aaaa",
-        **more,
-    }
-
-
-RECORDS = [
-    record("mirrored", 1, 0, asked_by={"kind": "vault", "version": 1}),
-    record("rolling", 1, 0, service="api"),
-    record("converged", 1, 0, service="api"),
-    record("good", 1, 0),
-    record("mirrored", 2, 10),
-    record("rolling", 2, 10, service="api", former=1),
-    record("moved_by_others", 1, 11, service="api", message="api went from version 2 to 1"),
-    record("set_aside", 2, 11, service="api", message="task failed | <b>"),
-    record("mirrored", 3, 39, asked_by={"kind": "operator", "command": "rotate", "name": "a@b"}),
-    record("rolling", 3, 40, service="api", former=1),
-    record("converged", 3, 40.5, service="api"),
-    record("good", 3, 41),
-    record("unused", 2, 41.5),
-]
+from bridge.evidence.report import COLUMNS, csv_of, row_of, who
+from tests.unit.evidence.audit_scenes import (
+    ALICE,
+    DAY,
+    FORGET,
+    RECORDS,
+    START,
+    WITHDRAWN,
+    days,
+    outcomes,
+    page_at,
+    record,
+)
 
 
 def test_a_history_has_ages_windows_and_how_failures_ended() -> None:
@@ -62,37 +38,6 @@ def test_a_history_has_ages_windows_and_how_failures_ended() -> None:
     ended = history.ended_by(1, START + 11 * DAY)
     assert ended
     assert ended.version == 3
-
-
-def days(history: History) -> list[list[tuple[float, float | None]]]:
-    """Return each rotation's both-valid windows, in days."""
-
-    def day(at: float | None) -> float | None:
-        return None if at is None else (at - START) / DAY
-
-    by_rotation = (history.both_valid(number) for number in range(len(history.rotations)))
-    return [[(day(w.begin) or 0.0, day(w.end)) for w in windows] for windows in by_rotation]
-
-
-ALICE = {"kind": "operator", "command": "rollback", "name": "alice@desk", "reason": "it leaks"}
-WITHDRAWN = [
-    record("mirrored", 1, 0),
-    *(record("rolling", 1, 0, service=name) for name in ("api", "web")),
-    *(record("converged", 1, 0, service=name) for name in ("api", "web")),
-    record("good", 1, 0),
-    record("mirrored", 2, 10),
-    record("rolling", 2, 10, service="api", former=1),
-    record("converged", 2, 11, service="api"),
-    record("rolling", 2, 12, service="web", former=1),
-    record("converged", 2, 13, service="web"),
-    record("good", 2, 13),
-    record("asked", 0, 20, asked_by=ALICE) | {"rotation": None},
-    record("set_aside", 2, 20, asked_by=ALICE),
-    record("rolling_back", 1, 20, service="api", former=2, asked_by=ALICE, rotation="db@2-aaaa"),
-    record("converged", 1, 21, service="api", asked_by=ALICE),
-    record("rolling_back", 1, 22, service="web", former=2, asked_by=ALICE, rotation="db@2-aaaa"),
-    record("converged", 1, 23, service="web", asked_by=ALICE),
-]
 
 
 def test_a_rollback_that_an_operator_wanted_is_no_failure_and_has_its_own_window() -> None:
@@ -111,12 +56,6 @@ def test_a_rollback_that_an_operator_wanted_is_no_failure_and_has_its_own_window
     ]
     assert days(histories_of(again)[0])[1] == [(10, 13), (20, 23), (30, 31)]
     assert f"{oldest} 2, created 2026-11-10T00:00:00Z" in page_at(again, 40, {"db": 30 * DAY})
-
-
-def outcomes(records: list[dict[str, Any]]) -> list[str]:
-    """Return the last cell of each row of the table."""
-    rows = (line for line in page_at(records, 40).splitlines() if line.startswith("| `db@"))
-    return [row.rstrip(" |").rpartition(" | ")[2] for row in rows]
 
 
 def test_a_rollback_that_moved_nothing_rolled_nothing_back() -> None:
@@ -284,7 +223,6 @@ def test_each_service_that_is_rolled_back_has_failed_or_is_named_for_another() -
 
 
 GONE = record("moved_by_others", 0, 30, service="web", former=2, unused=True) | {"version": None}
-FORGET = {"kind": "operator", "command": "forget"}
 
 
 def test_a_secret_that_no_service_has_any_more_does_not_get_older() -> None:
@@ -333,26 +271,6 @@ def test_page_of_one_service_includes_the_origin_of_its_rotations() -> None:
     assert "web failed" not in page
     other = record("mirrored", 1, 0, secret="key", rotation="key@1-aaaa")
     assert "key@1" not in page_at([*records, other], 40, wanted=RecordFilter(service="api"))
-
-
-ALL = RecordFilter()
-
-
-def page_at(
-    records: list[dict[str, Any]],
-    day: float,
-    limits: dict[str, float | None] | None = None,
-    wanted: RecordFilter = ALL,
-    faults: tuple[Fault, ...] = (),
-) -> str:
-    """Return the page that is made on a day."""
-    verdict = Verdict(records=tuple(records), faults=faults)
-    made_at = START + day * DAY
-    return page_of(
-        Report(
-            verdict=verdict, wanted=wanted, limits=limits or {}, made=made_at, checked=["compared"]
-        )
-    )
 
 
 @pytest.mark.parametrize(("limit", "late"), [(30 * DAY, True), (90 * DAY, False), (None, False)])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 import pytest
 from hypothesis import given
@@ -12,8 +11,7 @@ from hypothesis import strategies as st
 from bridge.evidence.chain import SIGNED, Line, head_after, linked, verify
 from bridge.evidence.reader import RecordFilter, lines_of
 from bridge.model.stored.audit_head import AuditHead
-
-Record = dict[str, Any]
+from tests.unit.evidence.chains import Record, chained
 
 _TEXT = st.text(max_size=8)
 _BODIES = st.lists(
@@ -24,15 +22,6 @@ _BODIES = st.lists(
     min_size=2,
     max_size=8,
 )
-
-
-def chained(bodies: list[Record]) -> tuple[list[Record], AuditHead]:
-    """Return the records of some contents, and the head."""
-    head, records = AuditHead(), []
-    for body in bodies:
-        records.append(linked(body, head))
-        head = head_after(records[-1], head)
-    return records, head
 
 
 def lines(records: list[Record]) -> list[Line]:

@@ -30,7 +30,7 @@ from tests.support.builders import (
     plan_of,
     service_of,
 )
-from tests.unit.decide.credentials.test_static import DAY, configured, password, planned, world
+from tests.unit.decide.credentials.static_scenes import DAY, configured, password, planned, world
 
 GO = KvPath("", "kv", "go")
 ALICE = {"command": "rotate", "name": "alice@desk", "reason": "it leaked", "at": timestamp(NOW)}

@@ -18,7 +18,7 @@ from tests.support.builders import (
     plan_of,
     service_of,
 )
-from tests.unit.evidence.test_validity import DESIRED
+from tests.unit.evidence.validity_scenes import DESIRED
 
 
 def test_a_user_that_is_left_has_no_confirmed_end():

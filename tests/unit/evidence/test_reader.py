@@ -5,30 +5,20 @@ import json
 import os
 
 import pytest
-from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.cli import cli
 from bridge.evidence.append_only import AppendOnly
 from bridge.evidence.chain import verify
 from bridge.evidence.reader import lines_of, of_instance
 from bridge.evidence.report import csv_of
 from tests.support.texts import QUICK
-from tests.unit.evidence.test_audit_page import RECORDS
-from tests.unit.evidence.test_chain import chained
+from tests.unit.evidence.audit_scenes import RECORDS
+from tests.unit.evidence.chains import chained
+from tests.unit.evidence.record_files import jsonl, run
 
 WHOLE, HEAD = chained(RECORDS)
 CHANGED = [*WHOLE[:-1], {**WHOLE[-1], "version": 9}]
-
-
-def jsonl(records, indent=None):
-    return "".join(json.dumps(record, indent=indent) + "\n" for record in records)
-
-
-def run(*arguments, stdin=b""):
-    command = ["-c", "none.yaml", "evidence", "--offline", *arguments]
-    return CliRunner().invoke(cli, command, input=stdin)
 
 
 READ = {

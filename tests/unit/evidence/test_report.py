@@ -8,7 +8,7 @@ from hypothesis import given
 from bridge.evidence.reader import RecordFilter
 from bridge.evidence.report import csv_of
 from tests.support.texts import QUICK, TEXT, VISIBLE_TEXT, markdown_texts
-from tests.unit.evidence.test_audit_page import (
+from tests.unit.evidence.audit_scenes import (
     ALICE,
     DAY,
     RECORDS,
@@ -18,8 +18,8 @@ from tests.unit.evidence.test_audit_page import (
     page_at,
     record,
 )
-from tests.unit.evidence.test_chain import chained
-from tests.unit.evidence.test_reader import jsonl, run
+from tests.unit.evidence.chains import chained
+from tests.unit.evidence.record_files import jsonl, run
 
 LIMIT = {"db": 35 * DAY}
 

@@ -14,8 +14,8 @@ from bridge.model.versions.labels import CONTENT
 from bridge.report.notifications.problems import _happening
 from bridge.report.page.rotations import rotations_of
 from tests.support.builders import NOW, created, document, secret_of, world_of
-from tests.unit.decide.rollout.test_status import GOOD
-from tests.unit.evidence.test_audit_page import DAY, page_at, record
+from tests.unit.decide.rollout.rollout_scenes import GOOD
+from tests.unit.evidence.audit_scenes import DAY, page_at, record
 
 FIRST = "2026-10-31T00:00:00Z"
 UNCHANGED = {"content_created": FIRST, "unchanged": True}

@@ -18,29 +18,13 @@ from bridge.model.versions.labels import RETIRING
 from tests.support.builders import (
     NOW,
     actions_of,
-    desired_of,
     generation_secret,
-    leased,
     leased_world,
     plan_of,
     service_of,
 )
-from tests.unit.evidence.test_audit_page import DAY, FORGET, START, days, outcomes, page_at, record
-
-
-def rollout(version, day, act="minted", **more):
-    former = {"former": version - 1} if version > 1 else {}
-    return [
-        record(act, version, day, **more),
-        record("rolling", version, day, service="api", **former),
-        record("converged", version, day + 1, service="api"),
-        record("good", version, day + 1),
-    ]
-
-
-ROTATED = [*rollout(1, 0), *rollout(2, 10)]
-REVOKED = record("lease_revoked", 1, 12)
-FAILED = record("lease_revoked", 1, 13, outcome="failed", message="it owns a table")
+from tests.unit.evidence.audit_scenes import DAY, FORGET, START, days, outcomes, page_at, record
+from tests.unit.evidence.validity_scenes import DESIRED, FAILED, REVOKED, ROTATED, rollout
 
 
 def windows(records):
@@ -136,10 +120,10 @@ def test_the_first_mirror_of_a_later_version_is_no_rotation_even_after_forget():
     assert "- Rotations: 1 " in page_at([*rollout(1, 0, "mirrored"), *fifth], 40)
 
 
-# --- from the observation to the record -----------------------------------------------------------
-
-DESIRED = desired_of(secrets=[leased("api")])
 EXPIRED = Life(started=NOW - 500, ends=NOW - 60, granted=60.0, renewed=True)
+
+
+# --- from the observation to the record -----------------------------------------------------------
 
 
 def _fields(action, world):

@@ -33,7 +33,7 @@ from tests.support.builders import (
     reference,
     world_of,
 )
-from tests.unit.decide.services.test_hung import API, AWAITED, HUNG, SECRETS
+from tests.unit.decide.services.hung_scenes import API, AWAITED, HUNG, SECRETS
 
 NODES = 100
 ENGINE_WRITE = 1536 * 1024

@@ -14,7 +14,7 @@ from bridge.observe.vault.schedule import VaultSchedule
 from bridge.sources.kv.source import KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import PATH, ROLE
-from tests.unit.observe.test_polling import _Polled, _settings
+from tests.unit.observe.polled_vault import Polled, polling_settings
 
 ROLES = [ROLE, StaticRoles("", "db", ("a",)), StaticRoles("", "db", ("b", "c"))]
 UNITS = [Unit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES)]
@@ -25,7 +25,7 @@ UNITS = [Unit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES
     [(1, None, 30, 30), (10, None, 30, 30), (10, None, 300, 300), (10, None, 2, 5), (1, 5, 30, 5)],
 )
 def test_the_period_at_rest(count, interval, at_rest, period):
-    polled = _Polled(count, interval, at_rest)
+    polled = Polled(count, interval, at_rest)
     polled.run(5)
     assert len(polled.run(600)) == count * 600 / period
     assert polled.watcher.period == period
@@ -33,7 +33,7 @@ def test_the_period_at_rest(count, interval, at_rest, period):
 
 @pytest.mark.parametrize("count", [1, 10])
 def test_a_changed_path_is_read_each_second_and_then_rests_again(count):
-    polled = _Polled(count, at_rest=30)
+    polled = Polled(count, at_rest=30)
     changed = polled.paths[0]
     polled.versions[changed] = 2
     polled.run(31)
@@ -43,7 +43,7 @@ def test_a_changed_path_is_read_each_second_and_then_rests_again(count):
 
 
 def test_a_restore_is_seen_on_all_paths_at_once():
-    polled = _Polled(3, at_rest=30)
+    polled = Polled(3, at_rest=30)
     polled.versions = dict.fromkeys(polled.paths, 0)
     while not (reads := polled.run(1)):
         pass
@@ -52,8 +52,8 @@ def test_a_restore_is_seen_on_all_paths_at_once():
 
 def test_static_roles_and_leases_keep_their_pace():
     load = Load.of(UNITS, lookups=2)
-    usual = pace_of(load, _settings())
-    slowed = pace_of(load, _settings(at_rest=30))
+    usual = pace_of(load, polling_settings())
+    slowed = pace_of(load, polling_settings(at_rest=30))
     changed = [part.subject for part in slowed.parts if part not in usual.parts]
     assert changed == ["KV paths", "roles"]
     schedule = VaultSchedule(UNITS, 5, 0, at_rest=30)
@@ -74,20 +74,20 @@ def test_static_roles_and_leases_keep_their_pace():
 )
 def test_check_names_a_setting_that_helps(sources, lookups, interval, at_rest, advice):
     load = Load.of([Unit((source,)) for source in sources], lookups=lookups)
-    settings = replace(_settings(at_rest=at_rest), poll_interval=interval)
+    settings = replace(polling_settings(at_rest=at_rest), poll_interval=interval)
     (finding,) = check_period(len(sources), load.units, settings, load)
     assert advice in finding.message
 
 
 def test_check_names_no_setting_if_none_helps():
-    settings = _settings(at_rest=600)
+    settings = polling_settings(at_rest=600)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
     (finding,) = check_period(1, 1, settings)
     assert "`poll." not in finding.message
 
 
 def test_the_estimate_is_the_sum_of_its_named_parts():
-    settings = _settings(at_rest=30)
+    settings = polling_settings(at_rest=30)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
     (finding,) = check_period(11, 11, settings, Load(11, urgent=1))
     assert "each of 10 KV paths of Vault is asked for every 30s; at rest 118,080" in finding.message

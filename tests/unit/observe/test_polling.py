@@ -3,67 +3,25 @@
 from __future__ import annotations
 
 from itertools import pairwise
-from types import SimpleNamespace
 
 import pytest
 
 from bridge.errors import VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Unit
 from bridge.observe.vault.pace import HALF_LIFE, Load, Throttle, pace_of
 from bridge.observe.vault.schedule import VaultSchedule
 from bridge.observe.vault.trigger import Questions, Writes, named
-from bridge.observe.vault.watcher import VaultWatcher
-from bridge.runtime.clock import Clock
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
-from tests.support.builders import ROLE, created, desired_of, leased, wanted
-
-
-def _settings(interval=None, at_rest=1.0):
-    vault = VaultSettings(address="http://v", auth=TokenFile(""))
-    return Settings(
-        vault=vault,
-        docker=DockerSettings("unix:///d"),
-        poll_interval=interval,
-        poll_at_rest=at_rest,
-    )
-
-
-class _Polled:
-    def __init__(self, count, interval=None, at_rest=1.0):
-        self.now, self.reads, self.error, self.up = 1000.0, [], None, True
-        self.paths = [KvPath("", "kv", f"p{n}/db") for n in range(count)]
-        self.versions = dict.fromkeys(self.paths, 1)
-        desired = desired_of(secrets=[wanted(f"s{n}", path=p) for n, p in enumerate(self.paths)])
-        vault = SimpleNamespace(kv=self, is_up=lambda: self.up)
-        clock = Clock(lambda: self.now, lambda: self.now)
-        self.watcher = VaultWatcher(
-            vault, lambda: vault, desired, _settings(interval, at_rest), clock
-        )
-        self.watcher.catch_up()
-
-    def metadata(self, path, **_):
-        self.reads.append((self.now, path))
-        if self.error:
-            raise self.error
-        return {"created_time": created(1), "current_version": self.versions[path], "versions": {}}
-
-    def run(self, seconds):
-        """Let time pass; return the paths that were read."""
-        end, before = self.now + seconds, len(self.reads)
-        while self.watcher.due < end:
-            self.now = max(self.now, self.watcher.due)
-            self.watcher.catch_up()
-        self.now = end
-        return [path for _, path in self.reads[before:]]
+from tests.support.builders import ROLE, created, desired_of, leased
+from tests.unit.observe.polled_vault import Polled, polling_settings
 
 
 @pytest.mark.parametrize(("count", "most", "period"), [(1, 61, 1), (10, 121, 5), (100, 201, 30)])
 def test_requests_of_a_minute_at_rest(count, most, period):
-    polled = _Polled(count)
+    polled = Polled(count)
     assert all(len(polled.run(60)) <= most for _ in range(3))
     for path in polled.paths:
         times = [at for at, read in polled.reads if read == path]
@@ -71,7 +29,7 @@ def test_requests_of_a_minute_at_rest(count, most, period):
 
 
 def test_a_changed_path_is_read_each_second_until_a_minute_after_its_rollout():
-    polled = _Polled(100)
+    polled = Polled(100)
     changed, other = polled.paths[:2]
     polled.versions[changed] = 2
     polled.run(32)
@@ -84,28 +42,28 @@ def test_a_changed_path_is_read_each_second_until_a_minute_after_its_rollout():
 
 
 def test_many_changes_share_two_requests_a_second():
-    polled = _Polled(40)
+    polled = Polled(40)
     polled.versions.update(dict.fromkeys(polled.paths[:10], 2))
     polled.run(22)
     assert 2 * 30 < len(polled.run(30)) <= 4 * 30
 
 
 def test_an_explicit_interval_holds_after_a_change():
-    polled = _Polled(3, interval=10.0)
+    polled = Polled(3, interval=10.0)
     polled.versions[polled.paths[0]] = 2
     polled.run(15)
     assert len(polled.run(30)) == 9
 
 
 def test_a_new_policy_is_seen_whole_without_waiting_for_the_period():
-    polled = _Polled(100)
+    polled = Polled(100)
     polled.error = VaultRefused(Reason.PERMISSION_DENIED, "denied")
     polled.watcher.want(polled.paths[:2], 0.0)
     assert set(polled.run(1)) == set(polled.paths)
 
 
 def test_a_short_outage_does_not_cost_a_long_period():
-    polled = _Polled(60)
+    polled = Polled(60)
     polled.error, polled.up = VaultUnreachable("sealed", everywhere=True), False
     polled.run(2)
     polled.error = None
@@ -113,7 +71,7 @@ def test_a_short_outage_does_not_cost_a_long_period():
 
 
 def test_a_failed_read_is_repeated_soon_and_once():
-    polled = _Polled(5, interval=300.0)
+    polled = Polled(5, interval=300.0)
     polled.error = VaultUnreachable("500")
     polled.watcher.want(polled.paths[:1], 0.0)
     assert polled.run(100) == polled.paths[:1] * 2
@@ -142,11 +100,11 @@ def test_request_in_flight_does_not_answer_a_later_trigger():
     ],
 )
 def test_leases_roles_and_lists_count_towards_the_aim(load):
-    assert pace_of(load, _settings()).rps == pytest.approx(2.0)
+    assert pace_of(load, polling_settings()).rps == pytest.approx(2.0)
 
 
 def test_many_paths_delay_neither_a_lease_nor_a_single_static_role():
-    pace = pace_of(Load(500, urgent=1, lookups=4), _settings())
+    pace = pace_of(Load(500, urgent=1, lookups=4), polling_settings())
     assert (pace.period, pace.lookups, pace.urgent) == (30, 10, 1)
 
 
@@ -190,7 +148,7 @@ def test_trigger_name_selects_its_sources(name, meant):
 
 
 def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
-    polled = _Polled(50, interval=300.0)
+    polled = Polled(50, interval=300.0)
     polled.watcher.want(polled.paths[:-1], 0.0)
     polled.now += 1
     writes = Writes("", frozenset([str(polled.paths[-1])]), everything=False)
@@ -199,7 +157,7 @@ def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
 
 
 def test_a_trigger_is_answered_only_once_its_paths_were_read_after_it():
-    polled = _Polled(3, interval=300.0)
+    polled = Polled(3, interval=300.0)
     polled.now += 1
     writes = Writes(created(5), frozenset(map(str, polled.paths[:2])), everything=False)
     polled.watcher._fire(writes)  # noqa: SLF001

@@ -8,7 +8,6 @@ import pytest
 from bridge.decide.commands.vault_requests import BadRequest, understand
 from bridge.errors import VaultRefused
 from bridge.model.configuration.settings import AuditSettings
-from bridge.model.configuration.window import Window
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import NEXT_GENERATION
 from bridge.model.stored.vault_requests import RequestLog
@@ -17,32 +16,13 @@ from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.operate.from_vault import Origin, VaultOperator
 from bridge.operate.requests import WishRefused
 from bridge.report.status.requests import request_lines
-from bridge.report.vault_status.requests import requests_status
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import NOW, desired_of, generation_secret, leased, leased_world
 from tests.support.requests import PATH, WITH_REQUESTS, snapshot
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
+from tests.unit.operate.request_site import CLOSED, Requested
 
-CLOSED = (Window.read("Mon 00:00-00:01", "UTC"),)
 VALUE = "hunter2-Zx81"
-
-
-class Requested(Stack):
-    settings = WITH_REQUESTS
-
-    def request(self, command, **fields):
-        return self.vault.put(PATH, {"command": command, **fields})
-
-    def answers(self):
-        self.cycle()
-        return [(answer.version, answer.result) for answer in self.look().vault_requests.answers]
-
-    def close_windows(self):
-        self.desired = replace(self.desired, rollout=replace(self.desired.rollout, windows=CLOSED))
-
-    @property
-    def status(self):
-        return requests_status(self.look(), configured=True)
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.cycle.plan import CycleReport
 from bridge.publish.notifications import LONGEST, WAITING, Courier, Notifications
 from bridge.runtime.counters import Counters, Delivery
-from tests.unit.report.notifications.test_routing import FINE, NOWHERE, failed
+from tests.unit.report.notifications.routing_scenes import FINE, NOWHERE, failed
 
 CANARY = "canary-of-a-url"
 RECEIVER = Receiver(url_file="/url")

@@ -15,7 +15,7 @@ from bridge.runtime import logs
 from bridge.runtime.counters import Counters, Delivery
 from bridge.servers.receiver import doubts, send
 from tests.support.inbox import WebInbox
-from tests.unit.report.notifications.test_routing import FINE, Watched, failed, held
+from tests.unit.report.notifications.routing_scenes import FINE, Watched, failed, held
 
 
 @pytest.fixture

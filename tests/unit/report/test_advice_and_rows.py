@@ -13,17 +13,14 @@ from rich.console import Console
 from bridge.cli.wait.follow import conclusion
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
-from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Reason, State
-from bridge.model.stored.requests import Pause
+from bridge.model.reasons import Reason
 from bridge.report.vault_status import inventory, inventory_output, pages
 from bridge.report.vault_status.advice import Requests, to_do
 from bridge.report.vault_status.documents import Index, Page, Row, Version, packed, parse
 from bridge.report.vault_status.projection import project
-from bridge.report.vault_status.verdict import Goal, Instance, Result, judge
+from bridge.report.vault_status.verdict import Goal, Result, judge
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
-    BORN,
     NOW,
     created,
     desired_of,
@@ -35,7 +32,8 @@ from tests.support.builders import (
     service_of,
     wanted,
 )
-from tests.unit.report.test_wait import BAKED, BEAT, DESIRED, FAILED, RETIRED, status_of, swarm
+from tests.unit.report.row_scenes import held, instance_of, paused
+from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, FAILED, RETIRED, status_of, swarm
 
 REQUESTS = Requests(RequestSettings(), "paris")
 PUT = "vault kv put secret/bridge-requests/paris"
@@ -43,21 +41,6 @@ PUT = "vault kv put secret/bridge-requests/paris"
 
 def commands(text):
     return re.findall("`(vault .*?)`", text)
-
-
-def held(reason):
-    return Condition(
-        name="db", state=State.HELD, reason=reason, message="", vault_version=2, running_version=1
-    )
-
-
-def paused(world, name="db"):
-    return replace(world, swarm=replace(world.swarm, pauses={name: Pause(BORN)}))
-
-
-def instance_of(**fields):
-    empty = {"heartbeat": BEAT, "age": 0.0, "index": None, "secrets": {}}
-    return Instance(folder="f", answered=True, now=NOW, **empty | fields)
 
 
 @pytest.mark.parametrize(

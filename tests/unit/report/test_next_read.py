@@ -14,7 +14,7 @@ from bridge.report.vault_status.next_read import with_next_read
 from bridge.report.vault_status.projection import project
 from bridge.report.vault_status.verdict import Goal, Instance, Result, judge
 from tests.support.builders import PATH, created, plan_of
-from tests.unit.report.test_wait import BAKED, BEAT, DESIRED, RETIRED, swarm
+from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, RETIRED, swarm
 
 WRITTEN = moment(created(3))
 

@@ -40,9 +40,9 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.credentials.test_certificates import HOUR, ISSUER, REVOKES, certificate
-from tests.unit.report.test_advice_and_rows import instance_of, paused
-from tests.unit.report.test_wait import BAKED, DESIRED, FAILED, swarm
+from tests.unit.decide.credentials.certificate_scenes import HOUR, ISSUER, REVOKES, certificate
+from tests.unit.report.row_scenes import instance_of, paused
+from tests.unit.report.wait_scenes import BAKED, DESIRED, FAILED, swarm
 
 LEASED = desired_of(secrets=[leased("api", rotate_on=PATH)])
 CERTIFICATE = desired_of(secrets=[leased("api", role=REVOKES)])

@@ -14,7 +14,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Blocked
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import BLOCKED
+from bridge.model.versions.labels import BLOCKED, GOOD
 from bridge.report.next_step import step_sentences
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import print_status
@@ -36,10 +36,10 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.credentials.test_certificates import GOOD, ISSUER, REVOKES, certificate
-from tests.unit.decide.rollout.test_jobs import MIGRATE, at_zero
-from tests.unit.report.test_advice_and_rows import held
-from tests.unit.report.test_wait import BAKED, FAILED, status_of, swarm, verdict_of
+from tests.unit.decide.credentials.certificate_scenes import ISSUER, REVOKES, certificate
+from tests.unit.decide.rollout.job_scenes import MIGRATE, at_zero
+from tests.unit.report.row_scenes import held
+from tests.unit.report.wait_scenes import BAKED, FAILED, status_of, swarm, verdict_of
 
 API = service_of("api", "db_v1")
 

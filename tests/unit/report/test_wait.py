@@ -23,7 +23,7 @@ from bridge.model.stored.since import Since
 from bridge.model.text.times import moment, timestamp
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import GOOD, ROLL, SAME, SINCE, UNUSED
-from bridge.report.vault_status.documents import Heartbeat, Index, Version
+from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.projection import project
 from bridge.report.vault_status.verdict import Goal, Instance, Result, Verdict, judge
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -47,29 +47,19 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-
-DESIRED = desired_of("api")
-BAKED, RETIRED = {GOOD: BORN}, {GOOD: BORN, UNUSED: BORN}
-FAILED = {aside_label("id-api"): Quarantine(By.FAILURE, BORN, "exit 3").write()}
-BEAT = Heartbeat(
-    state="Running",
-    message="",
-    host="h",
-    writer="w",
-    interval=60,
-    outdated=(),
-    index_version=1,
-    trigger=None,
+from tests.unit.report.wait_scenes import (
+    BAKED,
+    BEAT,
+    DESIRED,
+    FAILED,
+    RETIRED,
+    status_of,
+    swarm,
+    verdict_of,
 )
+
 API = service_of("api", "db_v2")
 NEW = task_of(API, "db_v2")
-
-
-def swarm(*labels, on=2, current=None, tasks=None):
-    secrets = [secret_of(n, labels=version_labels) for n, version_labels in enumerate(labels, 1)]
-    return world_of(
-        document(current or len(labels)), secrets, [service_of("api", f"db_v{on}")], tasks
-    )
 
 
 def results(world, version=2, current=None, *, desired=DESIRED, age=0.0):
@@ -294,24 +284,6 @@ def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
 
 
 # --- I16: exit 0 rests on positive evidence, and an ordinary rotation gets it ---------------------
-
-
-def status_of(world, desired=DESIRED):
-    return project(desired, world, plan_of(desired, world)).documents["secrets/db"]
-
-
-def verdict_of(status, wanted, current, **goal):
-    index = Index({str(PATH): ("db",)}, (), {})
-    instance = Instance(
-        folder="f",
-        heartbeat=BEAT,
-        age=0.0,
-        answered=True,
-        index=index,
-        secrets={"db": status},
-        now=NOW,
-    )
-    return judge(Goal(str(PATH), wanted, current, True, **goal), instance)["db"]
 
 
 def test_one_crash_takes_unused_away_in_the_cycle_that_sees_it():

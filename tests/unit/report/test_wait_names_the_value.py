@@ -30,9 +30,9 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.credentials import test_static as static
-from tests.unit.report.test_advice_and_rows import instance_of
-from tests.unit.report.test_wait import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of
+from tests.unit.decide.credentials import static_scenes as static
+from tests.unit.report.row_scenes import instance_of
+from tests.unit.report.wait_scenes import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of
 
 
 def waited(world, number, age=5.0):

@@ -13,7 +13,7 @@ from bridge.model.cycle.actions import Tend, TendGeneration
 from bridge.model.reasons import Reason
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import background
-from tests.contract.test_vault_answers import approle, granted, session
+from tests.contract.vault_sessions import approle, granted, session
 from tests.support.answers import answers
 
 RENEW = TendGeneration(

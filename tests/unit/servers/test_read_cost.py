@@ -15,7 +15,7 @@ from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from tests.bench.stubs import MOUNT, VaultStub, path_of
-from tests.unit.test_growth import instructions
+from tests.unit.instructions import instructions
 
 MOST = 0.95
 """Limit for the cost of a read, relative to hvac's; letting hvac build each request gives 1.17."""

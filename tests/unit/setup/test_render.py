@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.config.yaml_file import Source
 from bridge.model.stored.alias import alias_labels
 from bridge.model.swarm.view import Unread
 from bridge.model.versions.labels import DELETION, RETIRED, UNUSED
@@ -32,6 +31,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.setup.stacks import stack_of
 
 
 def test_name_that_no_variable_can_express_becomes_a_comment() -> None:
@@ -43,14 +43,6 @@ def test_name_that_no_variable_can_express_becomes_a_comment() -> None:
         "# DB_VERSION: only the override file can name db-2024",
         "KEY_VERSION=7",
     ]
-
-
-def stack_of(**names):
-    secrets = {key: {"external": True, "name": name} for key, name in names.items()}
-    stack = Stack()
-    data = {"services": {"web": {"secrets": list(names)}}, "secrets": secrets}
-    stack.add(data, Source(file="f").problem, {})
-    return stack
 
 
 @pytest.mark.parametrize(

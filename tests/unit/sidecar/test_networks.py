@@ -9,7 +9,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.sidecar.checks import with_networks
 from bridge.sidecar.networking import Networking
 from bridge.sidecar.stack_file import read_stack
-from tests.unit.sidecar.test_sidecar import init
+from tests.unit.sidecar.initialised import init
 
 
 def networks(folder):

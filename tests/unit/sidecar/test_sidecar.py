@@ -24,12 +24,7 @@ from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.progress import DeployFailed, keep_in_step, waiting_for
 from bridge.sidecar.stack_file import read_stack
 from tests.support.processes import eventually
-from tests.unit.cli.test_init import ADDRESS, NONE
-
-
-def init(folder, *words):
-    environ = NONE | {"VAULT_ADDR": ADDRESS}
-    return CliRunner().invoke(cli, ["-c", f"{folder}/bridge.yaml", "init", *words], env=environ)
+from tests.unit.sidecar.initialised import init
 
 
 @pytest.mark.parametrize(("words", "ttl"), [((), "0s"), (("--secret-id-ttl", "32d"), "768h")])

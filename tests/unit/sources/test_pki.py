@@ -18,7 +18,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.times import moment
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.requests import read_issuer
-from tests.unit.decide.credentials.test_certificates import KEEPS, REVOKES
+from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
 
 @pytest.mark.parametrize("year", [1999, 2049, 2050, 9999])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bridge.report.vault_status.verdict import Goal
 from tests.model.status import Status
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
 
 
 def _scale_up(stack):

@@ -42,11 +42,11 @@ from tests.support.builders import (
     task_of,
     wanted,
 )
-from tests.unit.decide.credentials import test_kv_leases as pipeline
-from tests.unit.decide.credentials import test_static as static
-from tests.unit.decide.credentials.test_certificates import KEEPS
-from tests.unit.decide.rollout.test_damage import ENDED
-from tests.unit.decide.rollout.test_placement import THEN, record
+from tests.unit.decide.credentials import pipeline_scenes as pipeline
+from tests.unit.decide.credentials import static_scenes as static
+from tests.unit.decide.credentials.certificate_scenes import KEEPS
+from tests.unit.decide.rollout.damage_scenes import ENDED
+from tests.unit.decide.rollout.placement_scenes import THEN, record
 
 DYNAMIC = desired_of(secrets=[leased("api")], rollout=Rollout(timeout=600.0))
 PIPELINE = desired_of(secrets=[replace(wanted("db", "api"), content=pipeline.HELD)])

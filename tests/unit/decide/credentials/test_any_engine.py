@@ -15,7 +15,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Life, RoleDocument
 from bridge.model.versions.labels import LAYOUT, RETIRING, TTL, read_source, source_label
-from bridge.sources.leased.source import LeasedPath, digest_of
+from bridge.sources.leased.source import digest_of
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -29,8 +29,7 @@ from tests.support.builders import (
     service_of,
     tended,
 )
-
-QUEUE: Any = LeasedPath(namespace="", mount="rabbitmq", endpoint="creds/shop")
+from tests.unit.decide.credentials.engine_scenes import QUEUE
 
 
 def _secret(

@@ -46,11 +46,9 @@ from bridge.model.versions.labels import (
     LAYOUT,
     RETIRING,
     VANISHED,
-    labels_of,
     read_source,
     source_label,
 )
-from bridge.model.versions.source import ONE_LIFE, Identity
 from bridge.sources.pki.source import PkiRole
 from tests.support.builders import (
     NOW,
@@ -66,20 +64,13 @@ from tests.support.builders import (
     task_of,
     tended,
 )
-
-HOUR = 3600.0
-KEEPS: Any = PkiRole(namespace="", mount="pki", role="web", common_name="shop.test")
-REVOKES: Any = replace(KEEPS, revoke=True)
-ISSUER = IssuerDocument("first", NOW + 1000 * HOUR)
-
-
-def certificate(number: int, hours: float, source: Any = REVOKES, **labels: str) -> DockerSecret:
-    """Return the Docker secret of a good certificate of 30 hours, issued some hours ago."""
-    issued_at = NOW - hours * HOUR
-    own = labels_of("default", "db", Identity(source, ONE_LIFE, number, timestamp(issued_at)))
-    own |= certificate_labels("web", f"0{number}", issued_at + 30 * HOUR, "first")
-    own |= {GOOD: timestamp(issued_at + 10), **labels}
-    return DockerSecret(f"id-db_v{number}", f"db_v{number}", issued_at, own)
+from tests.unit.decide.credentials.certificate_scenes import (
+    HOUR,
+    ISSUER,
+    KEEPS,
+    REVOKES,
+    certificate,
+)
 
 
 def _world(*secrets: DockerSecret, issuer: Any = ISSUER, **more: Any) -> World:

@@ -31,7 +31,7 @@ from tests.support.builders import (
     task_of,
     tended,
 )
-from tests.unit.decide.credentials.test_stage import issued_by, plan_for, quarantine_label, rotate
+from tests.unit.decide.credentials.stage_scenes import issued_by, plan_for, quarantine_label, rotate
 
 DESIRED = desired_of(secrets=[leased("api", grace=30.0)], rollout=Rollout(bake=2.0, timeout=600.0))
 IS_DEAD = {DEAD: "its user is gone"}

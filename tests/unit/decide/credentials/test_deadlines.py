@@ -6,10 +6,8 @@ import pytest
 
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Kind
-from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from tests.support.builders import (
-    NOW,
     desired_of,
     generation_secret,
     leased,
@@ -17,7 +15,8 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.credentials.test_static import (
+from tests.unit.decide.credentials.deadline_scenes import HOUR, on_a, role
+from tests.unit.decide.credentials.static_scenes import (
     DAY,
     PAIR,
     YEAR,
@@ -26,19 +25,6 @@ from tests.unit.decide.credentials.test_static import (
     password,
     planned,
 )
-
-HOUR = 3600.0
-
-
-def role(left=None, age=DAY, period=YEAR):
-    """Return a role that is scheduled in ``left`` seconds, or else one with a period."""
-    rotated = timestamp(NOW - age)
-    return StaticRole(rotated, period) if left is None else StaticRole(rotated, 0.0, NOW + left)
-
-
-def on_a(a, b):
-    vault = {PAIR: StaticDocument({"a": a, "b": b})}
-    return world_of(vault, [password(1, "a", DAY)], [service_of("api", "db_v1")])
 
 
 def alarms(plan):

@@ -52,7 +52,7 @@ from tests.support.builders import (
     service_of,
     tended,
 )
-from tests.unit.decide.credentials.test_stage import GONE, old, quarantine_label, vanished_before
+from tests.unit.decide.credentials.stage_scenes import GONE, old, quarantine_label, vanished_before
 
 NAMES = ("one", "two", "three", "four")
 ROLES = {name: DatabaseRole("", "database", name) for name in NAMES}

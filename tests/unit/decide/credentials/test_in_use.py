@@ -38,8 +38,8 @@ from tests.support.builders import (
     service_of,
     task_of,
 )
-from tests.unit.decide.credentials.test_deadlines import HOUR, on_a, role
-from tests.unit.decide.credentials.test_static import PAIR, configured
+from tests.unit.decide.credentials.deadline_scenes import HOUR, on_a, role
+from tests.unit.decide.credentials.static_scenes import PAIR, configured
 
 CONFIGURED = desired_of(secrets=[leased("api")])
 REMOVED = replace(CONFIGURED, secrets=())

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Content, Format, KvLease, Rollout
+from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, CreateSecret, MintGeneration, RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -15,7 +15,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone, lease_labels
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
-from bridge.model.versions.labels import ENDED, GOOD
+from bridge.model.versions.labels import ENDED
 from tests.support.builders import (
     LIVES,
     NOW,
@@ -28,25 +28,18 @@ from tests.support.builders import (
     leased_world,
     life,
     plan_of,
-    secret_of,
     seen,
     service_of,
     tended,
     wanted,
 )
+from tests.unit.decide.credentials.pipeline_scenes import HELD, version
 
-HELD = Content(format=Format.JSON, lease=KvLease("lease_id", "accessor", ROLE))
 GONE = seen(Gone(), Gone())
 SEEN_GONE_BEFORE = Memory(vanished={"id-db_v2": NOW - 5})
 FOREIGN = Unknown(Reason.FOREIGN_LEASE, "it is not ours", foreign=True)
 TIMEOUT = 600.0
 LEASE = lease_labels(f"{ROLE.lease_prefix}1", "accessor-1", "shop")
-
-
-def version(number: int) -> DockerSecret:
-    """Return the Docker secret of a version that holds a lease, and is good."""
-    lease = lease_labels(f"{ROLE.lease_prefix}{number}", f"accessor-{number}", "shop")
-    return secret_of(number, labels={**lease, GOOD: "t"})
 
 
 def planned(

@@ -11,7 +11,7 @@ from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
 from bridge.model.stored.user_place import UserPlace
 from bridge.sources.database.source import DatabaseRole
-from tests.unit.decide.credentials.test_unrevoked import DB, Site
+from tests.unit.decide.credentials.revocation_site import DB, Site
 
 RIGHT = UserPlace("old", "shop", "shop")
 WRONG_DATABASE = UserPlace("old", "shop", "admin")

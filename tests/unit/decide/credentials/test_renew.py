@@ -42,7 +42,7 @@ from tests.support.builders import (
     tended,
     wanted,
 )
-from tests.unit.decide.credentials.test_stage import GONE, quarantine_label, vanished_before
+from tests.unit.decide.credentials.stage_scenes import GONE, quarantine_label, vanished_before
 
 API = leased("api", grace=30.0, overlap_max=1000.0)
 AWAY = Unknown(Reason.VAULT_UNREACHABLE, "no answer")

@@ -10,7 +10,7 @@ from bridge.model.configuration.desired import Content, DesiredSecret, Format, M
 from bridge.model.content.payload import render_files
 from bridge.sources.leased.source import LeasedPath
 from tests.support.builders import desired_of
-from tests.unit.decide.credentials.test_certificates import KEEPS
+from tests.unit.decide.credentials.certificate_scenes import KEEPS
 
 AWS = LeasedPath(namespace="", mount="aws", endpoint="creds/shop")
 

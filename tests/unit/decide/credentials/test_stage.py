@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from bridge.decide.next_cycle.remember import remember
-from bridge.model.configuration.desired import DesiredSecret, Rollout
+from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
     MintGeneration,
@@ -23,7 +22,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.marks import By, Quarantine
+from bridge.model.stored.marks import By
 from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion, RoleDocument, Unknown
@@ -46,59 +45,24 @@ from tests.support.builders import (
     shown,
     tended,
 )
+from tests.unit.decide.credentials.stage_scenes import (
+    API,
+    GONE,
+    TIMEOUT,
+    issued_by,
+    old,
+    plan_for,
+    quarantine_label,
+    rotate,
+    vanished_before,
+)
 
-TIMEOUT = 600.0
-API = leased("api")
 GO = KvPath("", "kv", "go")
-GONE = seen(Gone(), Gone())
-
-
-def quarantine_label(
-    by: By, where: str = "", *, ago: float = 10.0, tried: bool = False
-) -> dict[str, str]:
-    """Return the label of a generation that is set aside."""
-    label = "vault-bridge.aside" + (f".{where}" if where else "")
-    return {label: Quarantine(by, timestamp(NOW - ago), "because", tried).write()}
-
-
-def plan_for(
-    secrets: list[DockerSecret],
-    on: str = "",
-    views: Mapping[str, GenerationView] | None = None,
-    *,
-    secret: DesiredSecret = API,
-    memory: Memory = Memory(),
-    **more: Any,
-) -> Plan:
-    """Plan for the secret ``db`` and the service ``api`` that is on one of its generations."""
-    services = [service_of("api", *([on] if on else []))]
-    world = leased_world(secrets, services, views, **more)
-    desired = desired_of(secrets=[secret], rollout=Rollout(bake=2.0, timeout=TIMEOUT))
-    return plan_of(desired, world, memory)
-
-
-def issued_by(plan: Plan) -> tuple[int, Reason] | None:
-    """Return the number and reason of the generation that a plan issues."""
-    issues = actions_of(plan, MintGeneration)
-    assert len(issues) <= 1
-    return (issues[0].version, issues[0].reason) if issues else None
 
 
 def held(plan: Plan) -> set[Reason]:
     """Return the reasons of a plan's holds."""
     return {hold.reason for hold in plan.holds}
-
-
-def rotate(to: int = 1, **more: Any) -> dict[str, Any]:
-    """Return an operator's request to replace a generation."""
-    return {
-        "wishes": {"db": OperatorRequest(do=Do.ROTATE, at=timestamp(NOW), why="", to=to, **more)}
-    }
-
-
-def old(age: float, left: float = 500.0) -> GenerationView:
-    """Return a generation of some age."""
-    return seen(life(age, left, renewed=True, granted=600.0), custody(age))
 
 
 # --- due by the rules ----------------------------------------------------------------------------
@@ -213,11 +177,6 @@ def test_nothing_is_issued_while_vault_does_not_answer() -> None:
 
 
 # --- vanished leases -----------------------------------------------------------------------------
-
-
-def vanished_before(*names: str, at: float = NOW - 5) -> Memory:
-    """Return the memory of a process that has already missed these generations once."""
-    return Memory(vanished={f"id-{name}": at for name in names})
 
 
 @pytest.mark.parametrize("view", [GONE, seen(Gone()), seen(life(), Gone())])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
@@ -11,13 +10,8 @@ from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import (
     Content,
-    Desired,
-    DesiredSecret,
-    FileFields,
     Format,
-    LeaseRules,
 )
-from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.cycle.actions import (
     Annotate,
     MintGeneration,
@@ -31,7 +25,6 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import END_NOW
 from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.stored.requests import Do, OperatorRequest
@@ -44,64 +37,22 @@ from bridge.model.versions.documents import (
     StaticRole,
     Unreadable,
 )
-from bridge.model.versions.labels import AT_ONCE, ENDED, GOOD, PREFIX, RETIRING, ROLE, labels_of
-from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.model.versions.labels import AT_ONCE, ENDED, PREFIX, RETIRING
 from bridge.report.next_step import next_step
 from bridge.sources.kv.source import KvPath
-from bridge.sources.static.source import StaticRoles
-from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
-from tests.unit.decide.versions.test_failing import API, DONE, ended
-
-PAIR = StaticRoles("", "database", ("a", "b"))
-ALONE = StaticRoles("", "database", ("a",))
-YEAR = 365 * 86400.0
-DAY = 86400.0
-
-
-def password(
-    number: int, role: str, age: float, *, name: str = "db", good: bool = True, **labels: str
-) -> DockerSecret:
-    """Return the Docker secret of a password that was made some seconds ago."""
-    source = ALONE if labels.pop("source", "") else PAIR
-    all_labels = labels_of(
-        "default", name, Identity(source, ONE_LIFE, number, timestamp(NOW - age))
-    )
-    all_labels |= {ROLE: role} | ({GOOD: timestamp(NOW - age + 10)} if good else {})
-    all_labels |= {f"vault-bridge.{key}": value for key, value in labels.items()}
-    return DockerSecret(f"id-{name}_v{number}", f"{name}_v{number}", NOW - age, all_labels)
-
-
-def configured(source: StaticRoles = PAIR, **rules: Any) -> Desired:
-    """Return one static secret on the service ``api``."""
-    content = Content(format=Format.JSON)
-    lease = replace(LeaseRules(), **rules)
-    mapping = ServiceMapping("api", (FileFields(),))
-    secret = DesiredSecret(
-        name="db", source=source, content=content, services=(mapping,), lease=lease
-    )
-    return desired_of(secrets=[secret])
-
-
-def world(
-    ages: dict[str, float],
-    *secrets: DockerSecret,
-    on: str = "",
-    period: float = YEAR,
-    **more: Any,
-) -> World:
-    """Return a world in which each role was rotated some seconds ago."""
-    roles = {name: StaticRole(timestamp(NOW - age), period) for name, age in ages.items()}
-    source = ALONE if len(ages) == 1 else PAIR
-    services = [service_of("api", *([on] if on else []))]
-    return world_of({source: StaticDocument(roles)}, secrets, services, **more)
-
-
-def planned(observed: World, desired: Desired | None = None, now: float = NOW) -> Plan:
-    return decide(desired or configured(), observed, Memory(), now)
-
-
-def issues(plan: Plan) -> list[tuple[str, bool, Reason]]:
-    return [(a.role, a.rotate, a.reason) for a in actions_of(plan, MintGeneration)]
+from tests.support.builders import NOW, actions_of, service_of, world_of
+from tests.unit.decide.credentials.static_scenes import (
+    ALONE,
+    DAY,
+    PAIR,
+    YEAR,
+    configured,
+    issues,
+    password,
+    planned,
+    world,
+)
+from tests.unit.decide.versions.failing_scenes import API, DONE, ended
 
 
 def steps(plan: Plan) -> list[Tend]:

@@ -10,7 +10,7 @@ import pytest
 from bridge.decide.inputs.inferred import infer_vault, with_mirrored
 from bridge.decide.inputs.resolve import resolve
 from bridge.decide.preview.forecast import foresee
-from bridge.model.configuration.desired import Content, Desired, Format, Grant, Tree
+from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import CreateSecret, NoteState
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.leadership import write_seen
@@ -26,7 +26,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_YET
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.labels import GOOD
-from bridge.sources.kv.source import KvPath, KvPrefix
+from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     BORN,
     NOW,
@@ -39,9 +39,8 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.inputs.tree_scenes import APPS, TREE
 
-APPS = KvPrefix("", "secret", "apps")
-TREE = Tree(place=APPS, name="shop_{path}", content=Content(format=Format.JSON), max_secrets=5)
 DENIED = Unreadable(Reason.PERMISSION_DENIED, "the bridge's token may not list it")
 
 

@@ -45,8 +45,8 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.credentials.test_any_engine import QUEUE
-from tests.unit.decide.credentials.test_certificates import ISSUER, REVOKES
+from tests.unit.decide.credentials.certificate_scenes import ISSUER, REVOKES
+from tests.unit.decide.credentials.engine_scenes import QUEUE
 
 PAIR = StaticRoles("", "database", ("a", "b"))
 

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.model.reasons import Reason
-from tests.unit.decide.rollout.test_repairs import Shop, retired_version, window
+from tests.unit.decide.rollout.repair_shop import Shop, retired_version, window
 
 
 def rolled_back_outside_the_window(**settings):

@@ -18,21 +18,9 @@ from tests.support.builders import (
     plan_of,
     secret_of,
     service_of,
-    task_of,
     world_of,
 )
-
-GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
-API = service_of("api", "db_v2", desired_tasks=2, update_started=NOW - 3600)
-
-
-def ended(number: int, ago: float, slot: int = 1, version: str = "db_v2", **more: str) -> Task:
-    """Return a task that failed some seconds ago."""
-    fields = {"state": "failed", "desired_state": "shutdown", "error": f"exit {number}", **more}
-    return task_of(API, version, number=number, slot=slot, seen=NOW - ago, **fields)
-
-
-RUNNING = [task_of(API, "db_v2", number=n, slot=n, seen=NOW - 5) for n in (1, 2)]
+from tests.unit.decide.rollout.crash_scenes import API, GOOD, RUNNING, ended
 
 
 def test_crash_loop_is_reported_even_while_the_tasks_run() -> None:

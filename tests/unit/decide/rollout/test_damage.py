@@ -10,9 +10,8 @@ from bridge.model.configuration.desired import FileFields, Mapping, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
-from bridge.model.reasons import Reason
 from bridge.model.stored.copies import Copy
-from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
+from bridge.model.stored.marks import By, Quarantine, aside_label
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.view import Unread
 from bridge.model.versions import labels
@@ -34,22 +33,22 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_placement import BAKED, GOOD, THEN, marks, record
-from tests.unit.decide.rollout.test_unplaced_tasks import EXPIRING
+from tests.unit.decide.rollout.damage_scenes import (
+    BLOCKED,
+    ENDED,
+    FAILED_ON_WEB,
+    LISTED,
+    REJECTED,
+    WEB,
+    rollout_in,
+)
+from tests.unit.decide.rollout.placement_scenes import BAKED, GOOD, THEN, marks, record
+from tests.unit.decide.rollout.unplaced_scenes import EXPIRING
 
 RETIRED = GOOD | {labels.RETIRED: THEN}
-ENDED = {labels.ENDED: THEN}
-FAILED_ON_WEB = {aside_label("id-web"): Quarantine(By.FAILURE, THEN, "exit (3)").write()}
-BLOCK = Blocked(
-    reason=Reason.CANNOT_BE_SCHEDULED, why="full", at=THEN, tries=1, seen="", back=False
-)
-BLOCKED = {labels.BLOCKED + "id-api": BLOCK.write()}
-REJECTED = {aside_label(): Quarantine(By.OPERATOR, THEN, "wrong").write()}
 UNTRIED = record("api", done=THEN, untried=True)
 UNREAD = (Unread("secret", "id-db_v9", "", "", "TypeError"),)
 CHOSEN = labels.CHOSEN + "id-api"
-WEB = service_of("web")
-LISTED = desired_of("api")
 _LATER = int(NOW // 60 + 360) % 1440
 OUTSIDE_WINDOW = Rollout(windows=(Window(frozenset(range(7)), _LATER, (_LATER + 1) % 1440),))
 
@@ -61,11 +60,6 @@ def kv_world(api, *labels_of_versions, more=(), **swarm):
 
 def removed(secret):
     return Copy(secret.id, secret.name, secret.created, secret.labels)
-
-
-def rollout_in(world, desired=LISTED):
-    (rollout,) = decide_in_steps(desired, world, Memory(), NOW).services.users["db"]
-    return rollout
 
 
 def damage_in(world, desired=LISTED):

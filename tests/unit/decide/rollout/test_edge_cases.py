@@ -32,8 +32,8 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_candidates import GOOD, KEY, quarantine, sent, versions
-from tests.unit.decide.services.test_unstarted import NO_IMAGE, NO_NODE, blocks, mark, opened
+from tests.unit.decide.rollout.candidate_scenes import GOOD, KEY, quarantine, sent, versions
+from tests.unit.decide.services.unstarted_scenes import NO_IMAGE, NO_NODE, blocks, mark, opened
 
 DESIRED = desired_of("api")
 EXPIRING = {"id-db_v1": "db_v1 expires"}

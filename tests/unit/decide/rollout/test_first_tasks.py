@@ -12,7 +12,7 @@ from bridge.model.swarm.service import STACK
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import FIRST, HASTY, LATE, Cluster
 from tests.support.fakes.store import secrets_of
-from tests.unit.decide.aliases.test_aliases import NAMES, Stack
+from tests.unit.decide.aliases.stack import NAMES, Stack
 
 
 class Removed(Stack):

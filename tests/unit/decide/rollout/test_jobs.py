@@ -10,12 +10,11 @@ import pytest
 from bridge.decide.preview.forecast import foresee
 from bridge.decide.rollout.records import closed_at
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
-from bridge.model.cycle.actions import Annotate, RollService
+from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Kind
-from bridge.model.swarm.service_kinds import with_kinds
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step
@@ -32,22 +31,11 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.unit.decide.rollout.job_scenes import GOOD, MIGRATE, RECORD, SCALES, at_zero, scene
 
-GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
-SCALES = Rollout(scales_finished_jobs=True)
-MIGRATE = service_of("migrate", "db_v1", runs_once=True, stack="shop", written=NOW - 900)
 REPLICATED_JOB = replace(MIGRATE, runs_once=False, kind=Kind.JOB, replicated_job=True)
 ON_FAILURE = replace(MIGRATE, runs_once=False, may_complete=True, completed=True)
 SCHEDULED = replace(MIGRATE, stack="", forced=True, scheduled=True)
-RECORD = "vault-bridge.roll.id-migrate"
-
-
-def scene(service=MIGRATE, rollout=SCALES, state="complete", ago=100.0, labels=None, error=""):
-    task = task_of(service, "db_v1", state=state, seen=NOW - ago, written=NOW - ago, error=error)
-    secrets = [secret_of(1, labels={**GOOD, **(labels or {})}), secret_of(2)]
-    world = world_of(document(2), secrets, [service], [task])
-    world = replace(world, swarm=with_kinds(world.swarm, rollout))
-    return desired_of("migrate", rollout=rollout), world
 
 
 def held(*args, **kwargs):
@@ -167,18 +155,6 @@ def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_jo
     running = scene(replace(ON_FAILURE, completed=False), own_key, "running", labels=labels)
     (roll,) = actions_of(plan_of(*running), RollService)
     assert not roll.scales_to_zero
-
-
-def at_zero(service, **fields):
-    """Return the secret's condition once the bridge has scaled its job to 0."""
-    (note,) = (n for n in actions_of(plan_of(*scene(service)), Annotate) if RECORD in n.put)
-    closed = replace(RollRecord.read(note.put[RECORD]), done=timestamp(NOW), untried=True)
-    references = service_of("migrate", "db_v2").references
-    scaled = replace(service, references=references, desired_tasks=0, completions=0)
-    scaled = replace(scaled, **fields)
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels={RECORD: closed.write()})]
-    plan = plan_of(desired_of("migrate"), world_of(document(2), secrets, [scaled], []))
-    return plan.conditions[0]
 
 
 @pytest.mark.parametrize(

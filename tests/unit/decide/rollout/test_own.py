@@ -34,7 +34,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import rolls
+from tests.unit.decide.rollout.rollout_scenes import rolls
 
 OWN = KvPath("", "secret", "ops/bridge")
 REFUSED = Unreadable(Reason.LOGIN_REFUSED, "Vault refused the AppRole login", everywhere=True)

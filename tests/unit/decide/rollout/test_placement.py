@@ -6,14 +6,12 @@ import pytest
 
 from bridge.guard import shown
 from bridge.model.configuration.desired import Retain, Rollout
-from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret, RollService
+from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, aside_label
-from bridge.model.swarm.by_version import by_version
+from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.service import Kind, UpdateState
-from bridge.model.text.times import timestamp
 from bridge.model.versions import labels
 from tests.support.builders import (
     NOW,
@@ -26,52 +24,29 @@ from tests.support.builders import (
     leased,
     leased_world,
     plan_of,
-    reference,
     secret_of,
     service_of,
     task_of,
     wanted,
     world_of,
 )
-from tests.unit.check.test_room import node
-
-THEN = timestamp(NOW - 5000)
-GOOD = {labels.GOOD: THEN}
-ACTIVE, PAUSED = Node.read(node(1)), Node.read(node(2, Availability="pause"))
-NODES = (ACTIVE, PAUSED)
-ON_PAUSED, ON_GONE = ("node.hostname==host2",), ("node.hostname==gone",)
-UNSATISFIED = "no suitable node (scheduling constraints not satisfied on 2 nodes)"
-TOO_LARGE = "no suitable node (insufficient resources on 1 node)"
-
-
-def record(service, *before, **fields):
-    baseline = tuple(reference(name).recorded() for name in before)
-    return {
-        f"{labels.ROLL}id-{service}": RollRecord(
-            before=baseline, index=5, at=THEN, **fields
-        ).write()
-    }
-
-
-BAKED = record("api", done=THEN)
-
-
-def pending(service, name, error=UNSATISFIED):
-    return task_of(service, name, number=2, state="pending", error=error)
-
-
-def rolled(plan):
-    return [action.service_name for action in actions_of(plan, RollService)]
-
-
-def marks(plan):
-    return {label for note in actions_of(plan, Annotate) for label in note.put}
-
-
-def world_with(newest, services, tasks=None, nodes=NODES, more=()):
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=newest), *more]
-    world = world_of(document(2), secrets, services, tasks, all_nodes=tuple(nodes))
-    return replace(world, swarm=by_version(world.swarm))
+from tests.unit.check.nodes import node
+from tests.unit.decide.rollout.placement_scenes import (
+    BAKED,
+    GOOD,
+    NODES,
+    ON_GONE,
+    ON_PAUSED,
+    PAUSED,
+    THEN,
+    TOO_LARGE,
+    UNSATISFIED,
+    marks,
+    pending,
+    record,
+    rolled,
+    world_with,
+)
 
 
 @pytest.mark.parametrize(

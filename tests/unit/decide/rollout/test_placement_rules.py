@@ -10,8 +10,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.swarm.placement import NoNode, no_node_for, skipped_nodes
 from bridge.model.swarm.service import Kind
 from tests.support.builders import NOW, desired_of, secret_of, service_of, task_of, wanted
-from tests.unit.decide.rollout.test_damage import BLOCKED, WEB, rollout_in
-from tests.unit.decide.rollout.test_placement import (
+from tests.unit.decide.rollout.damage_scenes import BLOCKED, WEB, rollout_in
+from tests.unit.decide.rollout.placement_scenes import (
     ACTIVE,
     BAKED,
     GOOD,

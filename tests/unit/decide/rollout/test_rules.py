@@ -38,7 +38,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_candidates import (
+from tests.unit.decide.rollout.candidate_scenes import (
     DIED,
     GOOD,
     KEY,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.model.test_two_secrets_in_memory import Pair
+from tests.model.pair import Pair
 from tests.support.fakes import LATE, POISON
 from tests.support.fakes.store import secrets_of
 

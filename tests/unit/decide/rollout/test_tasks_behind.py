@@ -16,7 +16,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 
 def condition_with(service, *tasks):

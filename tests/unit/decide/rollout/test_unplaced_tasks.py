@@ -20,14 +20,12 @@ from tests.support.builders import (
     generation_secret,
     leased,
     leased_world,
-    life,
     plan_of,
-    seen,
     service_of,
     task_of,
 )
-from tests.unit.check.test_room import node
-from tests.unit.decide.rollout.test_placement import (
+from tests.unit.check.nodes import node
+from tests.unit.decide.rollout.placement_scenes import (
     ACTIVE,
     BAKED,
     NODES,
@@ -41,6 +39,7 @@ from tests.unit.decide.rollout.test_placement import (
     rolled,
     world_with,
 )
+from tests.unit.decide.rollout.unplaced_scenes import EXPIRING
 
 QUICK = desired_of("api", rollout=Rollout(bake=2.0, timeout=5.0))
 GLOBAL = service_of("api", "db_v2", kind=Kind.GLOBAL, desired_tasks=2)
@@ -51,7 +50,6 @@ CLOSED, SET_ASIDE, BLOCKED = (
     aside_label(GLOBAL.id),
     labels.BLOCKED + GLOBAL.id,
 )
-EXPIRING = seen(life(age=5900.0, left=100.0))
 
 
 @pytest.mark.parametrize(

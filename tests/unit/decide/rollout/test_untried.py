@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from typing import Any
 
 from bridge.decide.next_cycle.remember import remember
 from bridge.model.configuration.desired import Desired, Retain, Rollout
@@ -29,7 +28,6 @@ from tests.support.builders import (
     leased,
     leased_world,
     plan_of,
-    reference,
     secret_of,
     service_of,
     shown,
@@ -38,16 +36,9 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.rollout.untried_scenes import PROVED, record
 
-PROVED = {GOOD: "2026-11-02T00:00:00Z"}
 OTHER = KvPath("", "secret", "apps/other")
-
-
-def record(service: str = "api", before: str = "db_v1", **more: Any) -> dict[str, str]:
-    """Return the label of a roll record."""
-    raw = reference(before).write()
-    roll_record = RollRecord(before=(raw,), index=5, at="2026-11-03T00:00:00Z", **more)
-    return {f"{ROLL}id-{service}": roll_record.write()}
 
 
 def untried(service: str = "api", before: str = "db_v1") -> dict[str, str]:

@@ -47,20 +47,10 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.rollout.verdict_scenes import rolled
 
 GOOD = {"vault-bridge.good": "t"}
 FAST = Rollout(bake=2.0, timeout=60.0)
-
-
-def record(*before: str, **more: Any) -> str:
-    """Return an open record of a rollout that replaced references to these Docker secrets."""
-    references = tuple(reference(name, name.split("_v")[0]).write() for name in before)
-    return RollRecord(before=references, index=10, at="t", **more).write()
-
-
-def rolled(service: str, *before: str, **more: Any) -> dict[str, str]:
-    """Return the label of an open record."""
-    return {f"vault-bridge.roll.id-{service}": record(*before, **more)}
 
 
 def quarantine(by: By, service: str = "", **more: Any) -> dict[str, str]:

@@ -15,7 +15,7 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import By, Quarantine, RollRecord
+from bridge.model.stored.marks import By, Quarantine
 from bridge.model.stored.requests import Approval
 from bridge.model.swarm.service import UpdateState
 from bridge.report.next_step import next_step
@@ -32,28 +32,16 @@ from tests.support.builders import (
     leased_world,
     life,
     plan_of,
-    reference,
     secret_of,
     seen,
     service_of,
     wanted,
     world_of,
 )
+from tests.unit.decide.rollout.wave_scenes import done, under_way
 
 CANARY: Waves = (("worker",), ("api", "web_*"))
 EARLY = {"update_started": NOW - 1000, "monitor": 1.0}
-
-
-def done(*services: str) -> dict[str, str]:
-    """Return the labels of rollouts that have converged and baked."""
-    record = RollRecord(before=(), index=5, at="2026-11-03T00:00:00Z", done="2026-11-03T00:01:00Z")
-    return {f"vault-bridge.roll.id-{service}": record.write() for service in services}
-
-
-def under_way(service: str) -> dict[str, str]:
-    """Return the label of an open rollout."""
-    record = RollRecord(before=(reference("db_v1").write(),), index=5, at="2026-11-03T00:00:00Z")
-    return {f"vault-bridge.roll.id-{service}": record.write()}
 
 
 def in_waves(

@@ -9,7 +9,7 @@ import pytest
 from bridge.model.reasons import Reason
 from bridge.model.text.times import moment
 from tests.support.fakes import LATE
-from tests.unit.decide.test_several_files import Shop
+from tests.unit.decide.files_shop import Shop
 
 
 def shop_with(bake, monitor, action="rollback"):

@@ -12,35 +12,29 @@ from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.versions.labels import ROLL
 from tests.support.builders import (
     after,
     desired_of,
     document,
-    secret_of,
     service_of,
     task_of,
     world_of,
 )
-
-RECORD = RollRecord(before=(), index=9, at="2027-01-15T08:00:00Z").write()
-SECRETS = (secret_of(1), secret_of(2, labels={f"{ROLL}id-api": RECORD}))
-API = service_of(
-    "api", "db_v2", desired_tasks=3, update=UpdateState.UPDATING, update_started=1_799_999_999.0
+from tests.unit.decide.services.hung_scenes import (
+    API,
+    AWAITED,
+    GOOD,
+    HUNG,
+    MOVED,
+    SECRETS,
+    STALE,
 )
+
 TOKEN = "2027-01-15T08:00:00Z n1"
 DESIRED = desired_of("api")
 """`bake` is 2 s and the timeout 600 s."""
-
-STALE = task_of(API, "db_v1", number=1, node="n2")
-GOOD = task_of(API, "db_v2", number=2, node="n2")
-MOVED = task_of(API, "db_v2", number=3, node="n2")
-AWAITED = task_of(
-    API, "db_v2", number=4, node="n1", lost=True, state="starting", desired_state="shutdown"
-)
-HUNG = (STALE, GOOD, MOVED, AWAITED)
 
 
 def _after(

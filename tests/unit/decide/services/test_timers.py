@@ -14,7 +14,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import UpdateState
 from tests.support.builders import NOW, actions_of, after, plan_of, reference, task_of
-from tests.unit.decide.services.test_workers import (
+from tests.unit.decide.services.worker_scenes import (
     API,
     BAKED,
     DESIRED,

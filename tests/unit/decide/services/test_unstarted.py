@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.decide.services.unstarted import swarmed_back
-from bridge.model.configuration.desired import FileFields, Rollout
+from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
@@ -17,7 +17,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
 from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ASIDE, BLOCKED, GOOD, ROLL
+from bridge.model.versions.labels import ASIDE, BLOCKED, ROLL
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -37,32 +37,21 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.unit.decide.services.unstarted_scenes import (
+    DESIRED,
+    NO_IMAGE,
+    NO_NODE,
+    PROVEN,
+    ROLLOUT,
+    blocks,
+    mark,
+    opened,
+)
 
-PROVEN = {GOOD: "2026-11-02T00:00:00Z"}
-ROLLOUT = Rollout(bake=2.0, timeout=60.0)
-DESIRED = desired_of("api", rollout=ROLLOUT)
 OTHER = KvPath("", "secret", "apps/other")
-NO_NODE = "no suitable node (host-mode port already in use on 1 node)"
-NO_IMAGE = "No such image: shop:1"
 NO_START = 'starting container failed: strconv.Atoi: parsing "www": invalid syntax'
 API = service_of("api", "db_v2", update=UpdateState.UPDATING)
 OLD = task_of(API, "db_v1", number=1)
-
-
-def opened(*before: str, **more: Any) -> dict[str, str]:
-    """Return the label of an open rollout of ``api``."""
-    references = tuple(reference(name).write() for name in before)
-    return {
-        f"{ROLL}id-api": RollRecord(
-            before=references, index=9, at="2027-01-15T07:59:00Z", **more
-        ).write()
-    }
-
-
-def mark(ago: float = 0.0, **more: Any) -> dict[str, str]:
-    """Return the label of a rollout of ``api`` that was blocked some seconds ago."""
-    fields: dict[str, Any] = {"reason": Reason.IMAGE_MISSING, "why": NO_IMAGE, "back": True} | more
-    return {f"{BLOCKED}id-api": Blocked(at=timestamp(NOW - ago), **fields).write()}
 
 
 def new_task(state: str, error: str = "", number: int = 2, **more: Any) -> Task:
@@ -77,17 +66,6 @@ def judged(
     secrets = [secret_of(1, labels=PROVEN), secret_of(2, labels=labels)]
     world = world_of(document(2), secrets, [service], tasks)
     return after(DESIRED, world, *range(1, seconds + 1))[0]
-
-
-def blocks(plan: Plan) -> dict[str, Blocked]:
-    """Return the blocks that a plan writes, by Docker secret."""
-    marks = {
-        note.docker_name: Blocked.read(text)
-        for note in actions_of(plan, Annotate)
-        for key, text in note.put.items()
-        if key.startswith(BLOCKED)
-    }
-    return {name: block for name, block in marks.items() if block}
 
 
 def nobody_is_blamed(plan: Plan) -> bool:

@@ -16,7 +16,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
-from tests.unit.decide.services.test_unstarted import DESIRED, NO_IMAGE, PROVEN, mark, opened
+from tests.unit.decide.services.unstarted_scenes import DESIRED, NO_IMAGE, PROVEN, mark, opened
 
 
 def test_removed_alias_is_no_rollback_target() -> None:

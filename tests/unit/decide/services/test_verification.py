@@ -26,8 +26,8 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.credentials.test_stage import old
-from tests.unit.decide.rollout.test_waves import done, under_way
+from tests.unit.decide.credentials.stage_scenes import old
+from tests.unit.decide.rollout.wave_scenes import done, under_way
 
 PROBE = Probe(services="a*", http="http://{service}/")
 DESIRED = replace(desired_of("api", "other"), verify=(PROBE,))

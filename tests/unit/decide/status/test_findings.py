@@ -18,9 +18,9 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.verdicts import Refusal
 from tests.support.builders import NOW, desired_of, document, secret_of, service_of, world_of
-from tests.unit.decide.inputs.test_trees import TREE
-from tests.unit.decide.rollout.test_damage import FAILED_ON_WEB, REJECTED
-from tests.unit.decide.rollout.test_placement import GOOD, THEN
+from tests.unit.decide.inputs.tree_scenes import TREE
+from tests.unit.decide.rollout.damage_scenes import FAILED_ON_WEB, REJECTED
+from tests.unit.decide.rollout.placement_scenes import GOOD, THEN
 
 
 def decided(labels=GOOD, *, inferred=False, **swarm):

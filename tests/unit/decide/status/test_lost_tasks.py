@@ -15,7 +15,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 API = service_of("api", "db_v2")
 

@@ -28,7 +28,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_crashing import API, GOOD, RUNNING, ended
+from tests.unit.decide.rollout.crash_scenes import API, GOOD, RUNNING, ended
 
 WORST_FIRST = [
     Reason.SERVICE_UNHEALTHY,

@@ -17,7 +17,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_untried import PROVED, record
+from tests.unit.decide.rollout.untried_scenes import PROVED, record
 
 FORMER = {"db_v1": [secret_of(1, labels=PROVED)], "by_hand": [foreign("by_hand")], "removed": []}
 

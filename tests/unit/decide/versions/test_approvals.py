@@ -26,7 +26,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
 
 CLOSED = (Window.read("Mon 00:00-00:01", "UTC"),)
 TERMS = Approval(version=0, created="", at="t", outside_windows=True)

@@ -10,7 +10,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import desired_of, document, plan_of, secret_of, wanted, world_of
-from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 FORBIDDEN = Unreadable(Reason.PERMISSION_DENIED, "the bridge's token may not read it")
 

@@ -25,8 +25,8 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD
-from tests.unit.decide.test_several_files import Shop
+from tests.unit.decide.files_shop import Shop
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 DAY = 86400.0
 MAX_AGE = 90 * DAY

@@ -10,11 +10,10 @@ import pytest
 from bridge.model.cycle.actions import Annotate, MintGeneration
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.requests import Do, OperatorRequest
 from bridge.model.swarm.service import START_FAILED, Service, Task, UpdateState
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import GOOD, ROLL
+from bridge.model.versions.labels import GOOD
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -31,21 +30,10 @@ from tests.support.builders import (
     tended,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import rolls
+from tests.unit.decide.rollout.rollout_scenes import rolls
+from tests.unit.decide.versions.failing_scenes import API, DONE, ended
 
-API = service_of("api", "db_v2", update_started=NOW - 2000)
 WEB = service_of("web", "db_v2")
-DONE = {
-    f"{ROLL}id-{name}": RollRecord(before=(), index=5, at="t", done=timestamp(NOW - ago)).write()
-    for name, ago in (("api", 900), ("web", 5))
-}
-
-
-def ended(ago: float, **more: Any) -> Task:
-    """Return a task of ``api`` that failed on the new version, some seconds ago."""
-    how: dict[str, Any] = {"state": "failed", "error": "task: non-zero exit (1)", "slot": 1}
-    how |= {"desired_state": "shutdown", "seen": NOW - ago, "number": int(ago) + 9}
-    return task_of(API, "db_v2", **how | more)
 
 
 def now(**more: Any) -> Task:

@@ -21,7 +21,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD, open_roll
+from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
 
 DONE = RollRecord(
     before=(), index=5, at="2026-11-03T00:00:00Z", done="2026-11-03T00:01:00Z"

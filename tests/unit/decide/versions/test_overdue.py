@@ -25,7 +25,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 DAY = 86400.0
 MADE = instant(created(1)) / 1e9

@@ -23,7 +23,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD, open_roll
+from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
 
 
 def removed(plan: Plan) -> list[str]:

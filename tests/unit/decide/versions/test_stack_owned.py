@@ -11,7 +11,7 @@ from bridge.model.versions.labels import INSTANCE
 from bridge.report.next_step import next_step
 from bridge.servers.label_writes import write_labels
 from tests.support.builders import actions_of
-from tests.unit.decide.aliases.test_aliases import Stack
+from tests.unit.decide.aliases.stack import Stack
 
 
 def _in_stacks(stack):

@@ -43,7 +43,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 NOTED = {UNUSED: "t"}
 

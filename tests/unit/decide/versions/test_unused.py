@@ -27,7 +27,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD, open_roll
+from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
 
 API = service_of("api", "db_v2")
 OLD = service_of("old", "db_v1")

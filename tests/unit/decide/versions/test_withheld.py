@@ -31,7 +31,7 @@ from tests.support.builders import (
     shown,
     world_of,
 )
-from tests.unit.decide.rollout.test_status import GOOD, open_roll
+from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll
 
 AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "sealed")
 DELETED, DESTROYED = {"deletion_time": NOW - 1}, {"destroyed": True}

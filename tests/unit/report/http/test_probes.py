@@ -30,7 +30,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.report.metrics.test_exporter import SETTINGS
+from tests.unit.report.metrics.exporter_settings import SETTINGS
 
 SHAPE = wanted("db").content.shape
 AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)

@@ -15,7 +15,6 @@ from prometheus_client.parser import text_string_to_metric_families
 from bridge.decide.status.unchecked import with_unchecked
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService, Tend, TendGeneration
 from bridge.model.cycle.leadership import Holder
 from bridge.model.cycle.memory import Outcome, Result
@@ -47,15 +46,10 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
-from tests.unit.decide.credentials.test_certificates import HOUR, ISSUER, REVOKES, certificate
+from tests.unit.decide.credentials.certificate_scenes import HOUR, ISSUER, REVOKES, certificate
+from tests.unit.report.metrics.exporter_settings import SETTINGS
 
 Samples = Mapping[tuple[str, ...], float]
-
-SETTINGS = Settings(
-    vault=VaultSettings(address="http://v", auth=TokenFile("t")),
-    docker=DockerSettings("unix:///d"),
-    poll_interval=10.0,
-)
 ME = Holder(
     id="i", host="me", process="", configuration="", at="2027-01-01T00:00:00Z", watch_period=12.0
 )

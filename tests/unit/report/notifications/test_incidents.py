@@ -8,7 +8,13 @@ from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Family, Reason, State
 from tests.support.builders import minted
-from tests.unit.report.notifications.test_routing import EVERYTHING, FINE, Watched, condition, held
+from tests.unit.report.notifications.routing_scenes import (
+    EVERYTHING,
+    FINE,
+    Watched,
+    condition,
+    held,
+)
 
 PAGER = replace(EVERYTHING, events=(Topic.FAILED, Topic.LEASE_DANGER, Topic.RECOVERED))
 LOSS = [Outcome(minted(Reason.LEASE_VANISHED, "the lease of db_v1 is gone"), Result.DONE)]

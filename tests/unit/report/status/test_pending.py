@@ -24,7 +24,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
-from tests.unit.decide.rollout.test_verdict import rolled
+from tests.unit.decide.rollout.verdict_scenes import rolled
 
 OLD = secret_of(1, labels={GOOD: BORN})
 QUARANTINED = secret_of(

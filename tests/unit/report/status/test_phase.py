@@ -2,7 +2,7 @@
 
 from bridge.report.status import status_json
 from tests.support.builders import desired_of, document, plan_of, service_of, world_of
-from tests.unit.report.terminal.test_progress import OLD, rolling
+from tests.unit.report.terminal.progress_scenes import OLD, rolling
 
 
 def phases(plan):

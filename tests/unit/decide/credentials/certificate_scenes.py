@@ -1,0 +1,36 @@
+"""Certificates as generations, and their sources."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.leased import certificate_labels
+from bridge.model.text.times import timestamp
+from bridge.model.versions.documents import (
+    IssuerDocument,
+)
+from bridge.model.versions.labels import (
+    GOOD,
+    labels_of,
+)
+from bridge.model.versions.source import ONE_LIFE, Identity
+from bridge.sources.pki.source import PkiRole
+from tests.support.builders import (
+    NOW,
+)
+
+HOUR = 3600.0
+KEEPS: Any = PkiRole(namespace="", mount="pki", role="web", common_name="shop.test")
+REVOKES: Any = replace(KEEPS, revoke=True)
+ISSUER = IssuerDocument("first", NOW + 1000 * HOUR)
+
+
+def certificate(number: int, hours: float, source: Any = REVOKES, **labels: str) -> DockerSecret:
+    """Return the Docker secret of a good certificate of 30 hours, issued some hours ago."""
+    issued_at = NOW - hours * HOUR
+    own = labels_of("default", "db", Identity(source, ONE_LIFE, number, timestamp(issued_at)))
+    own |= certificate_labels("web", f"0{number}", issued_at + 30 * HOUR, "first")
+    own |= {GOOD: timestamp(issued_at + 10), **labels}
+    return DockerSecret(f"id-db_v{number}", f"db_v{number}", issued_at, own)

@@ -1,0 +1,9 @@
+"""A tree of paths below a prefix."""
+
+from __future__ import annotations
+
+from bridge.model.configuration.desired import Content, Format, Tree
+from bridge.sources.kv.source import KvPrefix
+
+APPS = KvPrefix("", "secret", "apps")
+TREE = Tree(place=APPS, name="shop_{path}", content=Content(format=Format.JSON), max_secrets=5)

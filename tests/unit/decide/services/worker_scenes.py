@@ -1,0 +1,55 @@
+"""Services whose tasks exit and are started again."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bridge.decide.next_cycle.remember import remember
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.memory import Memory
+from bridge.model.stored.marks import RollRecord
+from bridge.model.text.times import timestamp
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    plan_of,
+    reference,
+    secret_of,
+    service_of,
+    task_of,
+    world_of,
+)
+
+GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
+API = service_of("api", "db_v2", update_started=NOW - 3600, restart_delay=5.0)
+DESIRED = desired_of("api", rollout=Rollout(bake=30.0))
+OPEN = RollRecord(before=(reference("db_v1").write(),), index=9, at=timestamp(NOW - 99), run=25.0)
+BAKED = replace(OPEN, done=timestamp(NOW - 50))
+
+
+def slot(*runs, last="ready", ago=1.0, state="complete", **more):
+    """Return a slot whose tasks ran for some seconds each, and the successor of the latest."""
+    at = NOW - ago
+    tasks = [task_of(API, "db_v2", number=0, slot=1, state=last, created=at, seen=at)]
+    for number, run in enumerate(reversed(runs), 1):
+        times = {"created": at - run - API.restart_delay, "written": at, "seen": at}
+        fields = {"state": state, "desired_state": "shutdown", **times, **more}
+        tasks.append(task_of(API, "db_v2", number=number, slot=1, **fields))
+        at = times["created"]
+    return tasks
+
+
+def world(tasks, record=BAKED, service=API):
+    labels = {f"vault-bridge.roll.{API.id}": record.write()} if record else {}
+    labels |= {} if record == OPEN else GOOD
+    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
+    return world_of(document(2), secrets, [service], tasks)
+
+
+def condition(*worlds):
+    """Return the condition in the last world, after a cycle a second in each of the others."""
+    memory = Memory()
+    for ago, earlier in zip(range(len(worlds) - 1, 0, -1), worlds, strict=False):
+        memory = remember(DESIRED, memory, earlier, (), NOW - ago)
+    return plan_of(DESIRED, worlds[-1], memory).conditions[0]

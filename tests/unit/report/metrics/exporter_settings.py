@@ -1,0 +1,11 @@
+"""The settings of an exporter under test."""
+
+from __future__ import annotations
+
+from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+
+SETTINGS = Settings(
+    vault=VaultSettings(address="http://v", auth=TokenFile("t")),
+    docker=DockerSettings("unix:///d"),
+    poll_interval=10.0,
+)

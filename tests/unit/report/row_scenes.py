@@ -1,0 +1,30 @@
+"""Held and paused secrets, as the status in Vault has them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bridge.model.cycle.conditions import Condition
+from bridge.model.reasons import State
+from bridge.model.stored.requests import Pause
+from bridge.report.vault_status.verdict import Instance
+from tests.support.builders import (
+    BORN,
+    NOW,
+)
+from tests.unit.report.wait_scenes import BEAT
+
+
+def held(reason):
+    return Condition(
+        name="db", state=State.HELD, reason=reason, message="", vault_version=2, running_version=1
+    )
+
+
+def paused(world, name="db"):
+    return replace(world, swarm=replace(world.swarm, pauses={name: Pause(BORN)}))
+
+
+def instance_of(**fields):
+    empty = {"heartbeat": BEAT, "age": 0.0, "index": None, "secrets": {}}
+    return Instance(folder="f", answered=True, now=NOW, **empty | fields)

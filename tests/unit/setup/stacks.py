@@ -1,0 +1,14 @@
+"""Stack files for ``render``."""
+
+from __future__ import annotations
+
+from bridge.config.yaml_file import Source
+from bridge.setup.stack_file import Stack
+
+
+def stack_of(**names):
+    secrets = {key: {"external": True, "name": name} for key, name in names.items()}
+    stack = Stack()
+    data = {"services": {"web": {"secrets": list(names)}}, "secrets": secrets}
+    stack.add(data, Source(file="f").problem, {})
+    return stack

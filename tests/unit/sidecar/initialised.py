@@ -1,0 +1,13 @@
+"""An `init` that needs no swarm."""
+
+from __future__ import annotations
+
+from click.testing import CliRunner
+
+from bridge.cli import cli
+from tests.unit.cli.init_options import ADDRESS, NONE
+
+
+def init(folder, *words):
+    environ = NONE | {"VAULT_ADDR": ADDRESS}
+    return CliRunner().invoke(cli, ["-c", f"{folder}/bridge.yaml", "init", *words], env=environ)
