@@ -44,7 +44,7 @@ SLOW_UNIT_TESTS = frozenset(
         "decide/rollout/test_chosen.py",
         "decide/rollout/test_recovery.py",
         "decide/rollout/test_failed_release.py",
-        "decide/rollout/test_outages.py",
+        "decide/rollout/test_paging.py",
         "decide/rollout/test_repairs.py",
         "decide/services/test_health_stops.py",
         "decide/aliases/test_adopted_alias.py",

@@ -11,7 +11,7 @@ from bridge.decide.rollout.bindings import Binding
 from bridge.decide.rollout.exceptions import Gate, passes
 from bridge.decide.rollout.failed_release import failed_release_of
 from bridge.decide.rollout.jobs import count_before_scaling
-from bridge.decide.rollout.outages import was_up_at, was_up_mark
+from bridge.decide.rollout.paging import was_up_at, was_up_mark
 from bridge.decide.rollout.recovery import awaits_recovery, count_of_tries
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.trials import irregular_exits

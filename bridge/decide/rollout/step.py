@@ -17,7 +17,7 @@ from bridge.decide.rollout.bindings import (
 from bridge.decide.rollout.conditions import report_crash_loop, report_still_down
 from bridge.decide.rollout.deploys import gather_for_switch
 from bridge.decide.rollout.file_fields import answer_fields, fields_asked
-from bridge.decide.rollout.outages import follow_outage
+from bridge.decide.rollout.paging import follow_outage
 from bridge.decide.rollout.proof import partly_proved_version
 from bridge.decide.rollout.restarts import restart_marks
 from bridge.decide.rollout.scheduler import schedule
