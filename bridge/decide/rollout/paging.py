@@ -109,4 +109,5 @@ def _stayed_up_at(rollout: ServiceRollout) -> float:
     if rollout.observed.progress.runs.usual:
         return 0.0  # a worker's tasks may never get that old
     starts = (task.seen for task in rollout.observed.tasks if task.running)
-    return max(starts, default=0.0) + rollout.context.rollout.bake
+    bake = rollout.context.rollout.bake_for(rollout.service.unhealthy_after)
+    return max(starts, default=0.0) + bake

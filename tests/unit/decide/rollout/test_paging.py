@@ -4,7 +4,8 @@ import pytest
 
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.versions.labels import WAS_UP
-from tests.support.fakes import DUD, POISON
+from tests.support.fakes import DUD, POISON, Failing
+from tests.support.one_service import OneService
 from tests.support.quick_service import QuickService
 
 
@@ -88,3 +89,13 @@ def test_the_label_goes_once_swarms_own_rollback_has_worked(is_worker):
     scene.vault.write("db", POISON)
     scene.until(lambda: has_label(scene))
     scene.until(lambda: not has_label(scene), seconds=25)
+
+
+def test_a_slow_health_check_that_stops_the_tasks_of_a_rollback_pages():
+    scene = OneService(failing=Failing.HEALTH_STOP)
+    scene.swarm.runs["api"] = [10, 95]
+    scene.vault.write("db", "db2")
+    scene.until(lambda: scene.up == ["db2"], 20)
+    scene.until(lambda: scene.up == ["db1"], 30)
+    scene.until(lambda: not scene.up, 110)
+    assert has_label(scene)
