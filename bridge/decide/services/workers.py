@@ -19,7 +19,6 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import LATELY, Service, Task
 from bridge.model.swarm.task_history import EXITS, FAILURES, Run, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import moment
 
 SHORTEST_RUN = 5.0
 """Seconds up to which a run cannot be told from an exit at the start, which takes time too."""
@@ -44,9 +43,6 @@ _CLEARLY_LONGER = 1.25
 
 _SHORTEST_UPTIME = 30.0
 """Seconds up to which no task counts as having stayed up."""
-
-_SAME_INCIDENT = 3600.0
-"""Seconds after a rollout in which new exits of any service are put down to it."""
 
 _ENOUGH_RUNS = 3
 """The number of runs that outweigh a shorter one on an earlier version."""
@@ -301,7 +297,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     record = context.swarm.latest_record(service)
     recorded = record.run if record else 0.0
     up_for = _longest_uptime(history, context.now)
-    if not recorded and _is_a_failing_server(history, record, up_for, context.now):
+    if not recorded and _is_a_failing_server(history, record, up_for):
         return 0.0
     if measure:
         runs = [run for runs in history.runs_by_slot() for run in _on_spec(service, runs)]
@@ -321,9 +317,7 @@ def usual_run(service: Service, context: Context, *, measure: bool) -> float:
     return 0.0
 
 
-def _is_a_failing_server(
-    history: TaskHistory, record: RollRecord | None, up_for: float, now: float
-) -> bool:
+def _is_a_failing_server(history: TaskHistory, record: RollRecord | None, up_for: float) -> bool:
     """Return whether a service stayed up before, and has runs only through some failure."""
     service = history.service
     longest, repeated = _longest_and_repeated(history)
@@ -337,8 +331,8 @@ def _is_a_failing_server(
     # Without a sign in the spec, it may be a worker whose runs vary with its load.
     if not repeated:
         return False
-    if record and now - moment(record.at) < _SAME_INCIDENT and uptime > clearly_longer:
-        return True
+    if uptime > clearly_longer:
+        return True  # a loop does not become regular by lasting; `kind` settles it
     return longest > clearly_longer and up_for > LATELY
 
 

@@ -108,9 +108,13 @@ def test_a_worker_with_a_health_check_rotates_without_a_kind():
 
 
 @pytest.mark.parametrize("server", [CHECK_IN_SPEC, {}])
-def test_stops_on_one_bad_value_do_not_excuse_those_on_the_next(server):
+@pytest.mark.parametrize("hours", [0, 8])
+def test_stops_on_one_bad_value_do_not_excuse_those_on_the_next(server, hours):
     scene = OneService(bake=5.0, **server)
     rotate(scene, stopped_after=12)
+    if hours:
+        scene.seconds_pass(50)
+        scene.clock.now += hours * 3600
     scene.seconds_pass(100)
     scene.vault.write("db", "db3")
     scene.seconds_pass(60)
