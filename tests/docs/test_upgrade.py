@@ -6,12 +6,14 @@ import json
 import re
 import subprocess
 import tempfile
+import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from bridge.model.swarm.task_history import RECOVERED
 from tests.docs.pages import blocks, instead, sections
 from tests.docs.stack_site import Site
 from tests.support.images import docker, import_bridge
@@ -34,6 +36,20 @@ _SECRET = """\
     services: {shop_worker: {kind: worker}}
 """
 
+_DATABASE = """\
+psql -c 'CREATE ROLE app LOGIN' -c 'CREATE DATABASE shop OWNER app' postgres
+psql -c 'SET ROLE app' -c 'CREATE TABLE orders (id int)' shop
+vault-bridge database setup --kind postgresql --database shop --user app \\
+  --address "$PGHOST:$PGPORT" --tls disable > setup.sh
+sh setup.sh
+"""
+
+_PICKY = f"""\
+docker service create --name picky --secret db_password --no-resolve-image --endpoint-mode dnsrr \\
+  --stop-signal KILL {IMAGE} sh -c '! grep -q bad /run/secrets/db_password && exec sleep 1d'
+vault-bridge sync
+"""
+
 
 def _image_in(commands: str) -> str:
     (image,) = set(re.findall(r"vault-swarm-bridge:\S+", commands))
@@ -41,7 +57,7 @@ def _image_in(commands: str) -> str:
 
 
 def _install_previous_release(site: Site) -> None:
-    """Follow that release's README, and set up a database by the manual of 0.4.0."""
+    """Follow that release's README, and set up a database with its script."""
     release = site.folder / "release"
     release.mkdir()
     archive = subprocess.check_output(["git", "archive", PREVIOUS, "bridge", "README.md"], cwd=ROOT)
@@ -55,12 +71,24 @@ def _install_previous_release(site: Site) -> None:
     site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
     site.hurry()
 
-    site.sh((ROOT / "tests/databases/release_0_4_0/postgresql.sh").read_text())
+    site.sh(_DATABASE)
     site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRET}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
     site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
     site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
     eventually(lambda: "shop_db" in site.swarm.secret_names())
+
+
+def _set_a_version_aside(site: Site) -> None:
+    site.sh(_PICKY)
+    site.sh("vault kv put secret/shop/db password=bad; vault-bridge wait secret/shop/db", 3)
+    site.sh("vault-bridge sync", 3)
+    eventually(lambda: site.swarm.read("picky", "db_password") == ["first"])
+
+
+def _task_of_picky(site: Site) -> str:
+    (task,) = site.swarm.tasks("picky")
+    return task["ID"]
 
 
 def _users(site: Site) -> set[tuple[str]]:
@@ -143,6 +171,8 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         shop = Shop(site, load)
         shop.deploy()
         shop.rotate()
+        _set_a_version_aside(site)
+        picky = _task_of_picky(site)
         tasks, users = shop.tasks(), _users(site)
         configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
 
@@ -151,6 +181,12 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         assert new.strip() not in _running_images(site)
         site.sh(instead(steps, {"make image\n": ""}))
         eventually(lambda: _running_images(site) == {new.strip()})
+
+        # A further try would be due once the task has stayed up, and no event says that none comes.
+        time.sleep(RECOVERED)
+        site.sh("vault-bridge sync", 3)
+        assert _task_of_picky(site) == picky
+        site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
 
         # The new release takes the credential over as it is.
         site.sh("vault-bridge check; vault-bridge sync; vault-bridge status")
