@@ -53,17 +53,26 @@ class DriftRecorder:
         self._author = author
         self._clock = clock
         self._own_rolls: dict[str, dict[str, str]] = {}
+        self._may_have_sent: dict[tuple[str, str], bool] = {}  # by service id and version id
         self._moving: dict[tuple[str, str], str] = {}
 
     def forget(self) -> None:
         """Drop all tracked state, since another bridge may have led in between."""
         self._own_rolls.clear()
+        self._may_have_sent.clear()
         self._moving.clear()
 
     def know(self, outcome: Outcome) -> None:
         """Note a rollout by this bridge, which has its own record and is not drift."""
         action = outcome.action
-        if isinstance(action, RollService) and outcome.result == Result.DONE:
+        if not isinstance(action, RollService):
+            return
+        for swap in action.swaps:
+            if outcome.result in (Result.DONE, Result.UNKNOWN):
+                self._may_have_sent[action.service_id, swap.to_id] = True
+            else:
+                self._may_have_sent.setdefault((action.service_id, swap.to_id), False)
+        if outcome.result == Result.DONE:
             own_rolls = self._own_rolls.setdefault(action.service_id, {})
             own_rolls |= {swap.secret: swap.to_id for swap in action.swaps}
 
@@ -79,13 +88,31 @@ class DriftRecorder:
         last = known_moment(since)
         if former:
             for move in _moves_between(former, view, self._author.instance, self._own_rolls):
-                yield self._body(move, view, former.as_of, away=False)
+                if not self._is_late_rollout(move):
+                    yield self._body(move, view, former.as_of, away=False)
         elif last is not None:
             for move in _moves_while_away(view, self._author.instance, last):
+                if self._is_late_rollout(move):
+                    continue
                 if (move.service.update_started or move.service.written) > last:
                     yield self._body(move, view, last, away=True)
                 elif move.to:  # it began before that record, and converged later
                     self._moving[move.service.id, move.secret] = move.to.id
+        self._forget_settled_updates(view)
+
+    def _is_late_rollout(self, move: _Move) -> bool:
+        """Return whether a move is a bridge's update whose answer was lost."""
+        if move.to is None or not move.to.is_rolling_to(move.service.id):
+            return False
+        # The record is open too if a deploy of that version has overtaken the update.
+        return self._may_have_sent.get((move.service.id, move.to.id), True)
+
+    def _forget_settled_updates(self, view: SwarmView) -> None:
+        for service_id, version_id in tuple(self._may_have_sent):
+            service = view.service_by_id.get(service_id)
+            is_removed = version_id not in view.mirror_by_id
+            if service is None or is_removed or version_id in service.secret_ids:
+                del self._may_have_sent[service_id, version_id]
 
     def _body(self, move: _Move, view: SwarmView, unseen_since: float, *, away: bool) -> Body:
         service, to, left = move.service, move.to, move.left
@@ -147,9 +174,7 @@ class DriftRecorder:
 def _moves_between(
     former: SwarmView, view: SwarmView, instance: str, own_rolls: dict[str, dict[str, str]]
 ) -> Iterator[_Move]:
-    """Yield the moves between two views, except for this bridge's rollouts.
-
-    A rollout whose answer was lost may show up later: its record is open on the version.
+    """Yield the moves between two views, except for the rollouts that the engine confirmed.
 
     Args:
         own_rolls: Ids of the versions that this bridge rolled services to since the previous view,
@@ -198,8 +223,6 @@ def _changes(service: Service, had: _Held, has: _Held) -> Iterator[_Move]:
     for secret in sorted(had.keys() | has.keys()):
         left, to = had.get(secret), has.get(secret)
         if left == to or (left and to and left.id == to.id):
-            continue
-        if to and to.is_rolling_to(service.id):
             continue
         yield _Move(secret, service, left, to)
 

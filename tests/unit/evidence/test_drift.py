@@ -191,6 +191,25 @@ def test_drift_right_after_or_instead_of_a_rollout_is_recorded() -> None:
     assert story.messages() == ["api went from version 1 to 2"]
 
 
+@pytest.mark.parametrize(
+    ("results", "is_drift"),
+    [
+        ([Result.MOVED], True),
+        ([Result.FAILED], True),
+        ([Result.MOVED, Result.DONE], False),
+        ([Result.MOVED, Result.UNKNOWN], False),
+        ([Result.UNKNOWN, Result.MOVED], False),
+    ],
+)
+def test_a_deploy_that_overtakes_the_bridges_update_is_recorded(results, is_drift):
+    story = _Story(_view(service_of("api", "db_v1")))
+    for result in results:
+        _rolls(story, result)
+    begun = {"vault-bridge.roll.id-api": _record(NOW)}
+    story.observe(_view(service_of("api", "db_v2"), labels=begun))
+    assert story.messages() == ["api went from version 1 to 2"] * is_drift
+
+
 def test_a_service_that_cannot_be_read_was_not_removed() -> None:
     unread = (Unread("service", "id-api", "api", error="KeyError"),)
     assert _Story(_view(*ON_2), _view(ON_2[1], unread=unread)).records == []
