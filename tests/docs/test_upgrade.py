@@ -37,9 +37,9 @@ _SECRET = """\
 """
 
 _DATABASE = """\
-psql -c 'CREATE ROLE app LOGIN' -c 'CREATE DATABASE shop OWNER app' postgres
-psql -c 'SET ROLE app' -c 'CREATE TABLE orders (id int)' shop
-vault-bridge database setup --kind postgresql --database shop --user app \\
+psql -c 'CREATE ROLE shop_app LOGIN' -c 'CREATE DATABASE shop OWNER shop_app' postgres
+psql -c 'SET ROLE shop_app' -c 'CREATE TABLE orders (id int)' shop
+vault-bridge database setup --kind postgresql --database shop --user shop_app \\
   --address "$PGHOST:$PGPORT" --tls disable > setup.sh
 sh setup.sh
 """
