@@ -30,8 +30,18 @@ export PYTHONDONTWRITEBYTECODE :=
 .DEFAULT_GOAL := help
 .PHONY: help setup demo demo-in-docker playground quick quick-tests test main-tests test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
-help: ## List the commands
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
+# Prints a title, and then the description of each of some targets.
+group = printf '\n%s\n' '$(1)'; for target in $(2); do \
+	printf '  %-16s' $$target; sed -n "s/^$$target:.*\#\# //p" Makefile; done
+
+help:
+	@$(call group,Every day,quick test docs)
+	@$(call group,Try the bridge,demo demo-in-docker playground)
+	@$(call group,One check at a time,lint types types-macos contracts unit house)
+	@$(call group,Further tests of each commit,test-models test-servers test-delivery test-guard test-vault test-python)
+	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models acceptance chaos bench)
+	@$(call group,Build and release,image release docs-site docs-picture)
+	@$(call group,This clone,setup lock clean)
 
 # `needs-LIST` is the virtual environment, and the system packages that packages.sh lists under that name.
 needs-%:
@@ -201,22 +211,14 @@ DURATION ?= 900
 chaos: needs-servers ## Run DURATION seconds of faults, drawn from SEED, on three managers; judge the bridge from outside
 	@$(BIN)/python -m tests.chaos --seed $(SEED) --duration $(DURATION)
 
-bench: needs-servers ## Measure what the bridge costs, and that no request or login fails during a rotation
-	@$(BIN)/python -m tests.bench
-	@echo
-	@$(BIN)/python -m tests.bench.zero_downtime
-	@echo
-	@$(BIN)/python -m tests.bench.dual_validity
-	@echo
-	@$(BIN)/python -m tests.bench.turns
-	@echo
-	@$(BIN)/python -m tests.bench.deploys
-	@echo
-	@$(BIN)/python -m tests.bench.recovery
-	@echo
-	@$(BIN)/python -m tests.bench.outages
-	@echo
-	@$(BIN)/python -m tests.bench.endurance
+PARTS ?=
+# `make bench scale` would run all parts before it misses the target `scale`.
+STRAY_PARTS := $(filter $(basename $(notdir $(wildcard tests/bench/*.py))),$(MAKECMDGOALS))
+ifneq ($(STRAY_PARTS),)
+$(error Name the parts in a variable: make bench PARTS="$(STRAY_PARTS)")
+endif
+bench: $(if $(filter -h --help,$(PARTS)),$(STAMP),needs-servers) ## Measure costs and failed logins; PARTS="scale rest" runs only those, and PARTS=--help lists all
+	@$(BIN)/python -m tests.bench $(PARTS)
 
 docs: $(STAMP) ## Generate the reference pages
 	@$(BIN)/python docs/generate.py

@@ -1,5 +1,6 @@
 """Measures how `evidence --report` scales: ``python -m tests.bench.evidence``."""
 
+import argparse
 import json
 import os
 import subprocess
@@ -81,4 +82,5 @@ def all_figures():
 
 
 if __name__ == "__main__":
+    argparse.ArgumentParser(description=__doc__).parse_args()
     print_table(all_figures())

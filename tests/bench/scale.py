@@ -1,4 +1,4 @@
-"""Measures how the bridge's costs grow with secrets, services and tasks: ``make bench``.
+"""Measures how the bridge's costs grow with the number of secrets.
 
 Stubs stand in for the servers, so only the bridge is measured. Each control runs in the same run,
 on the same machine, against the same stubs.
@@ -10,7 +10,6 @@ import argparse
 import gc
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -19,16 +18,8 @@ import yaml
 
 from bridge.cli import GC_THRESHOLDS
 from bridge.config import load
-from bridge.decide.cycle import decide
-from bridge.decide.next_cycle.remember import remember
-from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.memory import Memory
-from bridge.model.cycle.world import World
 from tests.bench.figures import Child, Figure, least_cpu, print_table
-from tests.bench.large import Size, swarm_of
 from tests.bench.stubs import EngineStub, VaultStub, configuration
-
-SMALL, LARGE, LARGEST = Size(300, 100, 15), Size(1000, 300, 16), Size(3000, 1000, 15)
 
 MEMORY = ((1000, 60.0), (5000, 80.0), (10_000, 120.0))
 """Pairs of a secret count and its memory goal in MiB."""
@@ -64,38 +55,6 @@ def _median_cpu_seconds(action: Callable[[], object], times: int = 5) -> float:
         action()
         durations.append(time.process_time() - began)
     return median(durations)
-
-
-def deciding() -> Iterator[Figure]:
-    """Measure one decision at three sizes; linear growth takes ten times as long at the largest."""
-    gc.set_threshold(*GC_THRESHOLDS)  # as in a running bridge
-    durations: dict[Size, tuple[float, float]] = {}
-    for size in (SMALL, LARGE, LARGEST):
-        desired, world, now = swarm_of(size)
-        durations[size] = _cycle_seconds(desired, world, now)
-    for size, limit in ((LARGE, 0.1), (LARGEST, 0.5)):
-        yield Figure(what=f"decide, {size}", ours=durations[size][0], unit="CPU-s", limit=limit)
-    yield Figure(what=f"remember, {LARGE}", ours=durations[LARGE][1], unit="CPU-s", limit=0.02)
-    yield Figure(
-        what=f"decide, {LARGEST}",
-        ours=durations[LARGEST][0],
-        unit="CPU-s",
-        limit=11.0,
-        control=f"with {SMALL}",
-        theirs=durations[SMALL][0],
-    )
-
-
-def _cycle_seconds(desired: Desired, world: World, now: float) -> tuple[float, float]:
-    def fresh_world() -> World:
-        """Return a copy of the world without cached results, as after a new observation."""
-        return World(replace(world.vault), replace(world.swarm))
-
-    previous_world = fresh_world()
-    decide(desired, previous_world, Memory(), now)  # warm the caches that a running bridge keeps
-    decided = _median_cpu_seconds(lambda: decide(desired, fresh_world(), Memory(), now))
-    remembered = _median_cpu_seconds(lambda: remember(desired, Memory(), previous_world, (), now))
-    return decided, remembered
 
 
 def reading(folder: Path, count: int = 10_000) -> Iterator[Figure]:
@@ -232,7 +191,7 @@ def listing(count: int, rounds: int) -> Iterator[Figure]:
 
 
 def all_figures() -> Iterator[Figure]:
-    yield from deciding()
+    gc.set_threshold(*GC_THRESHOLDS)  # as in a running bridge
     with TemporaryDirectory() as folder:
         yield from reading(Path(folder))
     yield from imports()

@@ -20,7 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -29,7 +29,7 @@ from bridge.loop.controller import Loop
 from bridge.loop.reconcile import Step
 from bridge.model.reasons import Reason
 from bridge.model.text.times import instant
-from tests.bench.figures import Figure
+from tests.bench.figures import Figure, print_table
 from tests.support.lab import Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import Engine, PrivateSwarm
@@ -246,31 +246,18 @@ def measure_pairs(
     return durations
 
 
-def all_figures(rotations: int = 10) -> Iterator[Figure]:
-    """Measure how soon the bridge knows that a service has converged, on real servers."""
-    directory = RunDirectory()
-    swarm = PrivateSwarm(directory.path / "swarm")
-    vault = VaultServer(directory.path / "vault")
-    vault.start()
-    try:
-        for order in ORDERS:
-            folder = directory.path / f"known-{order}"
-            folder.mkdir()
-            lab = Lab(folder, swarm, vault)
-            try:
-                latencies = measure_latencies(lab, order, rotations)
-            finally:
-                lab.close()
-            yield Figure(
-                what=f"converged is known after the engine, {order}",
-                ours=statistics.median(latencies) * 1000,
-                unit="ms",
-                limit=50.0,
-            )
-    finally:
-        vault.close()
-        swarm.close()
-        directory.close()
+def _latency_figures(new_lab: Callable[[str], Lab], rotations: int) -> Iterator[Figure]:
+    """Measure how soon the bridge knows that a service has converged."""
+    for order in ORDERS:
+        with closing(new_lab(order)) as lab:
+            latencies = measure_latencies(lab, order, rotations)
+        yield Figure(
+            what=f"converged is known after the engine, {order}",
+            ours=statistics.median(latencies) * 1000,
+            unit="ms",
+            limit=50.0,
+            control=f"the slowest took {max(latencies) * 1000:.0f} ms",
+        )
 
 
 ORDERS = ("stop-first", "start-first")
@@ -298,14 +285,7 @@ def main() -> None:
 
     try:
         if arguments.only in (None, "known"):
-            for order in ORDERS:
-                case_lab = lab(order)
-                latencies = measure_latencies(case_lab, order, arguments.rotations)
-                case_lab.close()
-                middle, worst = (
-                    f"{s * 1000:.0f} ms" for s in (statistics.median(latencies), max(latencies))
-                )
-                print(f"{order}: known {middle} after the engine, {worst} at most", flush=True)
+            print_table(_latency_figures(lab, arguments.rotations))
         for name, setting, control in (
             ("once", AT_ONCE, Pair.write_in_parallel),
             ("turn", IN_TURN, Pair.type_one_by_one),
