@@ -59,7 +59,7 @@ MODULES = {
     "decide.lost_tasks": "decide.status.lost_tasks",
     "decide.only_planned": "decide.preview.only_planned",
     "decide.plain_messages": "decide.status.plain_messages",
-    "decide.refusals": "decide.status.refusals",
+    "decide.refusals": "decide.status.refusals decide.status.vault_errors",
     "decide.remember": "decide.next_cycle.remember",
     "decide.requested": "decide.commands.requested",
     "decide.resolve": "decide.inputs.resolve",

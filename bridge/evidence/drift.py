@@ -243,7 +243,7 @@ def _runs_other_version(service: Service, to: SecretVersion, view: SwarmView) ->
 
 def _is_unused(versions: Iterable[SecretVersion], view: SwarmView) -> bool | None:
     """Return True if no service has any of a secret's versions; else None, which a record omits."""
-    unsure = view.blind or view.torn
+    unsure = view.may_miss_references
     return not (unsure or any(m.id in view.services_by_secret for m in versions)) or None
 
 

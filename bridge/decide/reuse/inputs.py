@@ -1,39 +1,68 @@
-"""Compares the inputs of two decisions, apart from the objects that ``Links`` follows."""
+"""Finds what has changed between the inputs of two decisions, so that the rest can be reused.
+
+A change is of one of three kinds:
+
+- A Docker secret, service, task or configured secret has changed. ``Links`` follows those.
+- Another input about one secret or object has changed, such as its pause or its path in Vault.
+  ``changed_inputs`` yields its key, and all that is linked to that key is decided again.
+- Anything else has changed, such as a node or a setting. Then ``changes_everything`` is true.
+
+A new field of ``SwarmView`` or ``Desired`` is of the last kind, which is slow but safe.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import fields
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.model.configuration.window import opening_of
+from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.swarm.links import Key, changed_keys, docker_name_key, secret_key
-
-_LINKED = frozenset(("secrets", "services", "tasks"))
-_BY_SECRET = ("verdicts", "wishes", "pauses", "resumed", "approvals", "refusals", "fields")
-_BY_ID = ("standing_in", "standing_in_files", "needed_files", "unclear")
-_UNUSED_BY_RULES = frozenset(("as_of", "vault_requests", "reads", "audit", "copies"))
+from bridge.model.swarm.view import SwarmView
 
 
 def changes_everything(before: Context, after: Context) -> bool:
-    """Return whether an input has changed that may concern any secret.
-
-    A field that is not listed above counts as such an input, so a new one is safe by default.
-    """
+    """Return whether an input has changed that may concern any secret."""
     if after.now < before.now:
+        return True  # a deadline that had passed may lie ahead again
+    if replace(before.desired, secrets=()) != replace(after.desired, secrets=()):
+        return True  # a setting
+    if _shared_state(before.swarm) != _shared_state(after.swarm):
         return True
-    for field in fields(after.desired):
-        if field.name != "secrets" and _differs(before.desired, after.desired, field.name):
-            return True
-    for field in fields(after.swarm):
-        is_listed = field.name in _LINKED or field.name in (*_BY_SECRET, *_BY_ID, *_UNUSED_BY_RULES)
-        if not is_listed and _differs(before.swarm, after.swarm, field.name):
-            return True
+    if before.swarm.part_of != after.swarm.part_of:
+        return True  # the comparison of two views leaves this field out
     return _shared_holds(before) != _shared_holds(after)
 
 
-def _differs(before: object, after: object, name: str) -> bool:
-    return bool(getattr(before, name) != getattr(after, name))
+def _shared_state(swarm: SwarmView) -> SwarmView:
+    """Return a view without the fields that are known not to concern all secrets."""
+    return replace(
+        swarm,
+        # ``Links`` follows these.
+        secrets=(),
+        services=(),
+        tasks=(),
+        # ``_changed_in_swarm`` compares these.
+        verdicts={},
+        wishes={},
+        pauses={},
+        resumed={},
+        approvals={},
+        refusals={},
+        fields={},
+        standing_in=frozenset(),
+        standing_in_files=frozenset(),
+        needed_files=frozenset(),
+        unclear=frozenset(),
+        # ``_shared_holds`` has the only part of this that a rule reads.
+        audit=None,
+        # No reused result depends on these.
+        as_of=0.0,
+        vault_requests=RequestLog(),
+        reads={},
+        copies={},
+    )
 
 
 def _shared_holds(context: Context) -> tuple[object, ...]:
@@ -47,15 +76,31 @@ def _shared_holds(context: Context) -> tuple[object, ...]:
 
 
 def changed_inputs(before: Context, after: Context) -> Iterator[Key]:
-    """Yield the keys of the secrets and objects that the other changes concern."""
-    for name in _BY_SECRET:
-        names = changed_keys(getattr(before.swarm, name), getattr(after.swarm, name))
-        yield from map(secret_key, names)
-    for name in _BY_ID:
-        if _differs(before.swarm, after.swarm, name):
-            yield from getattr(before.swarm, name) ^ getattr(after.swarm, name)
+    """Yield the keys of the secrets and objects whose own inputs have changed."""
+    yield from _changed_in_swarm(before.swarm, after.swarm)
     yield from _changed_in_vault(before, after)
     yield from _changed_in_memory(before, after)
+
+
+def _changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
+    # The entries of the state config, by secret name.
+    yield from map(secret_key, changed_keys(before.verdicts, after.verdicts))
+    yield from map(secret_key, changed_keys(before.wishes, after.wishes))
+    yield from map(secret_key, changed_keys(before.pauses, after.pauses))
+    yield from map(secret_key, changed_keys(before.resumed, after.resumed))
+    yield from map(secret_key, changed_keys(before.approvals, after.approvals))
+    yield from map(secret_key, changed_keys(before.refusals, after.refusals))
+    yield from map(secret_key, changed_keys(before.fields, after.fields))
+
+    # Sets of ids. The id of a Docker secret or service is its key.
+    for former_ids, ids in (
+        (before.standing_in, after.standing_in),
+        (before.standing_in_files, after.standing_in_files),
+        (before.needed_files, after.needed_files),
+        (before.unclear, after.unclear),
+    ):
+        if former_ids != ids:  # quicker than an empty difference
+            yield from former_ids ^ ids
 
 
 def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
@@ -67,19 +112,21 @@ def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
     if not sources:
         return
     yield from sources
-    # These paths link no secrets to each other, so they are no keys.
+
+    # A `rotate_on` path and the role of a pipeline's lease are no keys, so find their secrets.
     changed = set(sources)
     for secret in after.desired.secrets:
-        lease, rotate_on = secret.content.lease, secret.lease.rotate_on
+        lease = secret.content.lease
+        rotate_on = secret.lease.rotate_on
         if (rotate_on and rotate_on in changed) or (lease and lease.role in changed):
             yield secret_key(secret.name)
 
 
 def _changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
-    """Yield the keys of changed memories.
+    """Yield the keys of the entries that have changed in the memory between cycles.
 
-    The others need no comparison: a secret with a backoff or a running trial is decided in every
-    cycle, and a time that is not remembered yet counts as now.
+    Its other fields need no comparison: a secret with a backoff or a running trial is decided in
+    every cycle, and a time that is not remembered yet counts as now.
     """
     former, memory = before.memory, after.memory
     yield from map(secret_key, changed_keys(former.seen, memory.seen))

@@ -19,8 +19,8 @@ from bridge.decide.versions.damaged import is_lifted
 from bridge.decide.versions.marks import (
     deletion_marks,
     failing_marks,
-    gone_marks,
-    outlived_marks,
+    removed_service_marks,
+    restore_marks,
     unused_marks,
 )
 from bridge.decide.versions.operators import let_go
@@ -39,7 +39,9 @@ from bridge.model.versions.labels import ASKED, GOOD, REFUSED
 
 def keep_up(versions: Versions, services: Services, context: Context) -> Decision:
     """Return the label writes and removals for all secrets, including unconfigured ones."""
-    cleanup = Decision(chains=(*let_go(context), *gone_marks(context.instance, context.swarm)))
+    cleanup = Decision(
+        chains=(*let_go(context), *removed_service_marks(context.instance, context.swarm))
+    )
     releases = Decision(chains=one_by_one(*stack_releases(context.instance, context.swarm)))
     per_secret = (
         _upkeep_of_secret(
@@ -65,7 +67,7 @@ def _upkeep_of_secret(
         *failed_alias_marks(target, rollouts, context),
         *records_over(target, rollouts, context),
         *commands_over(target, rollouts, context),
-        *outlived_marks(target, context.now),
+        *restore_marks(target, context.now),
         *failing_marks(target, context.now),
         *unused_marks(target, swarm, context.now),
         *blocks_over(target, rollouts),

@@ -15,9 +15,10 @@ from bridge.decide.rollout.step import Services
 from bridge.decide.status.conditions import build_condition
 from bridge.decide.status.findings import Findings, findings_of
 from bridge.decide.status.plain_messages import with_plain_message
-from bridge.decide.status.refusals import refusals, seen_in_vault, stored_revocation_holds
+from bridge.decide.status.refusals import refusals, stored_revocation_holds
 from bridge.decide.status.reported import reported_findings
 from bridge.decide.status.subject import Subject, users_of, users_without
+from bridge.decide.status.vault_errors import seen_in_vault
 from bridge.decide.versions.choose import Versions
 from bridge.decide.versions.content_change import changed_contents
 from bridge.decide.versions.flaw_warnings import flaw_warnings

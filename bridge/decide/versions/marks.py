@@ -1,8 +1,20 @@
-"""Write and drop the marks on versions: unused, deleted, restored away, of removed services."""
+"""Decides which marks to write on versions, and which to drop.
+
+A mark is a label on a version's Docker secret, so it outlasts the bridge and commands can read it.
+Each public function returns the label writes for one fact:
+
+- ``unused_marks``: nothing needs an older value any more, so its owner may revoke it.
+- ``deletion_marks``: somebody has deleted, destroyed or undeleted a version in Vault.
+- ``restore_marks``: Vault was restored from a backup that lacks a version.
+- ``failing_marks``: tasks crash on a static password whose role the next password needs.
+- ``removed_service_marks``: a service that some labels are about no longer exists.
+
+A quarantine is the mark that keeps a version from services. Operators read it as "set aside".
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.versions.aliases import adopted_value_runs
@@ -17,8 +29,8 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import ALLOWED, DELETION, RETIRED, UNUSED, labels_by_service
-from bridge.model.versions.source import Identity
 
+# The names that releases have offered here.
 __all__ = [
     "deletion_marks",
     "failed_lately",
@@ -33,64 +45,67 @@ def unused_marks(target: Target, swarm: SwarmView, now: float) -> list[Annotate]
     """Mark the older versions whose value may be revoked, and withdraw outdated marks."""
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
-    if not target.mirrors[1:] or swarm.blind or swarm.torn:
-        return []
+    if len(target.mirrors) <= 1:
+        return []  # there is no older version
+    if swarm.may_miss_references:
+        return []  # an object could not be parsed, or a service changed during the read
     if swarm.wish_to(Do.ROLLBACK, target.secret.name):
-        return []  # it rewrites these marks in this cycle
+        return []  # an operator's rollback rewrites these marks in this cycle
+
     newest, *older = target.mirrors
     needed = needed_values(newest, older, swarm, now)
-    withdrawn = [version for version in older if version.unused and version.id in needed]
+    withdrawals = [_withdraw_unused(v) for v in older if v.unused and v.id in needed]
+
     free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
     if free and may_crash_on(newest, swarm, now):
-        free = []  # another secret may be to blame, but a crash loop is no evidence (I16)
-    return [_toggle_unused(version, now) for version in (*withdrawn, *free)]
+        return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
+    return withdrawals + [_declare_unused(version, now) for version in free]
 
 
 def _replaced_versions(target: Target, swarm: SwarmView) -> list[SecretVersion]:
     """Return the older versions without a mark that the newest one is proven to have replaced."""
     newest, *older = target.mirrors
-    if newest.quarantined or any(v.id in swarm.used_ids or v.id in swarm.back_ids for v in older):
-        return []
+    if newest.quarantined:
+        return []  # services return to an older version
+    if any(version.id in swarm.used_ids or version.id in swarm.back_ids for version in older):
+        return []  # a service still has an older version, or may be rolled back to one
     if swarm.hand_made_under_alias(target.secret):
         return []  # any deploy may bring its value, which may be the former one
     if adopted_value_runs(target.own, swarm):
-        return []
-    current = newest.identity, target.current  # after a restore these may be two
-    unmarked = [version for version in older if _needs_unused_mark(version, current)]
+        return []  # a task still has the hand-made value that an alias has replaced
+
+    # After a restore, Vault's current version may be another than the newest. Both stay unmarked.
+    current = newest.identity, target.current
+    # This includes a version that never worked: after a leak, somebody waits for its mark.
+    unmarked = [v for v in older if not v.unused and v.identity not in current]
     if newest.good:
         return unmarked
     if newest.id in swarm.services_by_secret:
-        return []
+        return []  # its services have yet to prove it
     # A secret without services proves nothing, and follows the other secrets of its path.
     return [version for version in unmarked if version.identity in swarm.identities_declared_unused]
 
 
-def _needs_unused_mark(version: SecretVersion, in_use: Collection[Identity | None]) -> bool:
-    """Return whether a version lacks the ``unused`` mark, and its value is not a current one.
-
-    This includes a version that never worked for any service: whoever leaked it waits for the mark.
-    """
-    return not version.unused and version.identity not in in_use
-
-
-def _toggle_unused(version: SecretVersion, now: float) -> Annotate:
-    if version.unused:
-        why = "its value is in use again, or may be"
-        put = {RETIRED: version.unused}  # somebody may have revoked it meanwhile (I15)
-        drop = frozenset({UNUSED})
-        return Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put, drop=drop)
+def _declare_unused(version: SecretVersion, now: float) -> Annotate:
     why = "no service or task uses it: you can revoke the values that the newest version replaced"
     return Annotate.on(version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)})
+
+
+def _withdraw_unused(version: SecretVersion) -> Annotate:
+    why = "its value is in use again, or may be"
+    put = {RETIRED: version.unused}  # somebody may have revoked it meanwhile (I15)
+    drop = frozenset({UNUSED})
+    return Annotate.on(version, reason=Reason.SUPERSEDED, why=why, put=put, drop=drop)
 
 
 def deletion_marks(target: Target) -> Iterator[Annotate]:
     """Record which versions were taken out of Vault, for commands and for an outage of Vault."""
     if target.hold and target.hold.reason == Reason.LOOKING_AGAIN:
-        return
+        return  # a second read has yet to confirm Vault's answer
     for version in target.own:
         deletion = target.deletions.get(version.id, Deletion.NONE)
         if deletion == version.deletion:
-            continue
+            continue  # the mark is up to date
         if deletion:
             why = f"it is {deletion} in Vault: no further service gets it"
             put = {DELETION: deletion.value}
@@ -102,18 +117,18 @@ def deletion_marks(target: Target) -> Iterator[Annotate]:
             )
 
 
-def outlived_marks(target: Target, now: float) -> list[Annotate]:
-    """Quarantine the versions that a restore of Vault lost, once a newer one is mirrored."""
+def restore_marks(target: Target, now: float) -> list[Annotate]:
+    """Quarantine the versions that a restore of Vault lost, once a newer one is mirrored.
+
+    Suppose that the swarm has v7, Vault is restored to v5, and somebody writes a new v6. Services
+    must get v6, although v7 has the higher number.
+    """
+    lost_in_restore = target.outlived
+    if not lost_in_restore:
+        return []
     why = f"Vault was restored to before it, and {target.secret.source} was written to since"
-    return [
-        Annotate.on(
-            version,
-            reason=Reason.SUPERSEDED,
-            why=why,
-            put={aside_label(): Quarantine(By.RESTORE, timestamp(now), why).write()},
-        )
-        for version in target.outlived
-    ]
+    put = {aside_label(): Quarantine(By.RESTORE, timestamp(now), why).write()}
+    return [Annotate.on(v, reason=Reason.SUPERSEDED, why=why, put=put) for v in lost_in_restore]
 
 
 def failing_marks(target: Target, now: float) -> Iterator[Annotate]:
@@ -125,25 +140,33 @@ def failing_marks(target: Target, now: float) -> Iterator[Annotate]:
         yield Annotate.on(target.failing, reason=Reason.ROLL_FAILED, why=why, put=put)
 
 
-def gone_marks(instance: str, swarm: SwarmView) -> list[Chain]:
+def removed_service_marks(instance: str, swarm: SwarmView) -> list[Chain]:
     """Drop the labels of removed services, in one write for each version.
 
     A recreated service has another id, so nothing is rolled back. Only a failure stays, until a
     newer version is good (I15). The removal is confirmed just before the write: a read may be
     inconsistent, or come from a manager that lags.
     """
-    notes: list[Chain] = []
+    chains: list[Chain] = []
     for version in swarm.mirrors:
-        if version.instance == instance and (gone := swarm.gone_services(version)):
-            labels = labels_by_service(swarm.secret_by_id[version.id].labels)
-            drop = frozenset[str]().union(*(labels[service] for service in gone))
-            if not _is_superseded(version, swarm):
-                drop -= {aside_label(service_id) for service_id in version.failed_services}
-            if drop:
-                why = "services that are gone are forgotten"
-                note = Annotate.on(version, reason=Reason.SERVICE_GONE, why=why, drop=drop)
-                notes.append((replace(note, gone=gone),))
-    return notes
+        if version.instance != instance:
+            continue
+        removed_ids = swarm.gone_services(version)
+        if not removed_ids:
+            continue
+
+        labels = labels_by_service(swarm.secret_by_id[version.id].labels)
+        drop: set[str] = set()
+        for service_id in removed_ids:
+            drop.update(labels[service_id])
+        if not _is_superseded(version, swarm):
+            # Removing the service that failed must not let the version go to the others.
+            drop -= {aside_label(service_id) for service_id in version.failed_services}
+        if drop:
+            why = "services that are gone are forgotten"
+            write = Annotate.on(version, reason=Reason.SERVICE_GONE, why=why, drop=frozenset(drop))
+            chains.append((replace(write, gone=removed_ids),))
+    return chains
 
 
 def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
@@ -152,3 +175,8 @@ def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
     replaced = any(other.good and version.order < other.order for other in versions)
     retired = version.leased.over if version.leased else version.declared_unused
     return replaced and bool(retired)
+
+
+# Former names, which are released.
+outlived_marks = restore_marks
+gone_marks = removed_service_marks

@@ -140,6 +140,11 @@ class SwarmView:
         """Whether the read is inconsistent, because a service changed during it."""
         return any(service.torn for service in self.services)
 
+    @property
+    def may_miss_references(self) -> bool:
+        """Whether something may use a Docker secret although this read does not show it."""
+        return self.blind or self.torn
+
     @cached_property
     def mirrors(self) -> tuple[SecretVersion, ...]:
         """All secret versions, of every instance.
@@ -281,7 +286,7 @@ class SwarmView:
 
     def may_remove(self, file_id: str) -> bool:
         """Return whether nothing refers to one file's Docker secret, whatever its version (I1)."""
-        return not (self.blind or self.torn or file_id in self.needed_files)
+        return not (self.may_miss_references or file_id in self.needed_files)
 
     def holder_of(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret that occupies a name, ignoring removable strays."""
@@ -472,7 +477,7 @@ class SwarmView:
         """
         if secret_id in self.aliased_ids:
             return True
-        unsure = self.blind or self.torn
+        unsure = self.may_miss_references
         if secret_id in self.services_by_secret or (unsure and secret_id in self.mirror_by_id):
             return True
         users = self.tasks_by_secret.get(secret_id, ())

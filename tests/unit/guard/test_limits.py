@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.config.secrets import MAX_FILES
-from bridge.decide.status.refusals import LONGEST_SEEN, MOST_SEEN
+from bridge.decide.status.vault_errors import LONGEST_SEEN, MOST_SEEN
 from bridge.guard.rules import Rules
 from bridge.guard.server import MAX_BODY
 from bridge.model.content import payload

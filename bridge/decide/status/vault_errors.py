@@ -1,0 +1,73 @@
+"""Chooses the errors of the leader's reads from Vault that go into its heartbeat.
+
+A command such as `status` has no Vault login. It learns from the heartbeat that a path is missing
+or forbidden, or that its value is unusable. The heartbeat is a label, so the list has a limit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import islice
+
+from bridge.decide.context import Context
+from bridge.decide.inputs.trees import tree_of
+from bridge.decide.versions.target import Target
+from bridge.model.reasons import Reason
+from bridge.model.stored.requests import Do
+from bridge.model.vault.view import EVERYTHING, Seen, Unusable
+from bridge.model.versions.documents import Unreadable
+
+MOST_SEEN = 200
+"""Most secrets that the leader's heartbeat lists one by one; about 30 kB."""
+
+LONGEST_SEEN = 400
+"""Longest name or message in the heartbeat for a requested name that has no secret."""
+
+
+def seen_in_vault(targets: Sequence[Target], context: Context) -> Seen:
+    """Return why Vault's current version is not the target, for each secret where it is not.
+
+    Requested names that have no secret are included as far as there is room. One entry stands for
+    all secrets if Vault as a whole is unreachable, or if there are too many.
+    """
+    # The configured secrets come first.
+    errors: dict[str, Unreadable] = {}
+    for target in targets:
+        if target.hold is None or target.hold.waits:
+            continue  # nothing is wrong, or the hold ends by itself
+        document = context.vault.paths.get(target.secret.source)
+        if isinstance(document, Unreadable) and document.everywhere:
+            return {EVERYTHING: replace(document, retry_after=0.0)}
+        # The hold's own message may name the time of the next read, which changes each time.
+        message = document.message if isinstance(document, Unreadable) else target.hold.message
+        number = target.vault_version
+        errors[target.secret.name] = Unusable(target.hold.reason, message, version=number)
+    if len(errors) > MOST_SEEN:
+        first = next(iter(errors.values()))
+        return {EVERYTHING: Unreadable(first.reason, f"{first.message}, and {len(errors)} more")}
+
+    # Names that a tree or a service label requests in vain take the room that is left.
+    configured = {target.secret.name for target in targets}
+    for hold in context.unmet:
+        if hold.waits or hold.secret in configured:
+            continue
+        # Paths in Vault and labels of services may be of any length, and the heartbeat may not.
+        if len(hold.secret) <= LONGEST_SEEN and len(errors) < MOST_SEEN:
+            errors[hold.secret] = Unreadable(hold.reason, hold.message[:LONGEST_SEEN])
+
+    # So do the former secrets of trees.
+    for name in islice(_deleted_from_trees(context), MOST_SEEN - len(errors)):
+        errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
+    return errors
+
+
+def _deleted_from_trees(context: Context) -> Iterator[str]:
+    """Yield the unmapped names that a command without Vault would take for secrets of a tree."""
+    swarm = context.swarm
+    for name, versions in sorted(context.unmapped.items()):
+        tree = tree_of(name, versions[0].identity.source, context.desired.trees)
+        if tree is None or swarm.wish_to(Do.FORGET, name):
+            continue
+        if tree.mirror_all or swarm.aliases_of(context.instance, name):
+            yield name
