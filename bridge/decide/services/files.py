@@ -203,7 +203,10 @@ def _entries_by_file(
     expanded = []
     for entry in files:
         meant_files = [entry.file] if entry.file else named
-        expanded += [replace(entry, file=file) for file in meant_files]
+        for file in meant_files:
+            # ``replace`` is slow, and most secrets have one file, whose name is empty.
+            is_same = file == entry.file
+            expanded.append(entry if is_same else replace(entry, file=file))
     by_file = {}
     for file, entries in grouped((entry.file, entry) for entry in expanded).items():
         if len(entries) > 1:  # in a list, an entry without a target means the default target
@@ -231,7 +234,8 @@ def _with_edits(
         if match.asks:
             hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
     files = replace(files, edits=edits, adds=adds, hold=hold)
-    return replace(files, changes=_describe_changes(files))
+    changes = _describe_changes(files)
+    return replace(files, changes=changes) if changes else files
 
 
 def _with_engine_limits(service: Service, name: str, files: Files, swarm: SwarmView) -> Files:
@@ -239,7 +243,8 @@ def _with_engine_limits(service: Service, name: str, files: Files, swarm: SwarmV
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
         by_file = ((files.becomes[ref.target], ref) for ref in files.references)
-        return replace(files, shared=_shared_fields_notice(by_file))
+        shared = _shared_fields_notice(by_file)
+        return replace(files, shared=shared) if shared else files
     # Try the swap out. Each file's name stands in for the id of its future Docker secret.
     new = {file: StoredFile(file, "") for file in files.needs.values()}
     swap = files.swap(name, "", "", new)

@@ -15,12 +15,18 @@ def same_content(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[s
     """
     same = {newest.id, newest.same}
     for version in older:
-        all_files_kept = version.files.keys() == newest.files.keys() and all(
-            file.id in newest.unchanged for file in version.files.values()
-        )
-        if all_files_kept or version.id in same or (version.same and version.same in same):
+        is_named = version.id in same or (version.same and version.same in same)
+        if is_named or _keeps_all_files(newest, version):
             same |= {version.id, version.same}
     return same - {""}
+
+
+def _keeps_all_files(newest: SecretVersion, version: SecretVersion) -> bool:
+    if not newest.unchanged:
+        return False  # the usual case, which needs no list of files
+    files = version.files
+    all_unchanged = all(file.id in newest.unchanged for file in files.values())
+    return all_unchanged and files.keys() == newest.files.keys()
 
 
 def with_other_content(

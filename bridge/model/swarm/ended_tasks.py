@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from operator import attrgetter
 
 from bridge.model.swarm.service import Kind, Service, Task
+from bridge.model.swarm.slots import slots_with
 
 _WANTED_STATES = frozenset(("ready", "running"))
 
@@ -18,14 +18,14 @@ def with_ends_dated(tasks: Sequence[Task]) -> list[Task]:
     An engine that restarts reports its ended tasks again, with the present time. A task that Swarm
     stops keeps its time, since an update creates the successor first.
     """
-    slots: defaultdict[tuple[str, tuple[int, str]], list[Task]] = defaultdict(list)
-    for task in sorted(tasks, key=attrgetter("created")):
-        slots[task.service_id, task.place].append(task)
+    ended = [task for task in tasks if _ended_by_itself(task)]
+    if not ended:
+        return list(tasks)
 
     dated = {}
-    for slot in slots.values():
+    for slot in slots_with(ended, tasks):
         for position, task in enumerate(slot[:-1]):
-            if not (task.ending and (task.failed or task.exited_with_0)):
+            if not _ended_by_itself(task):
                 continue
             later = slot[position + 1 :]
             # A task may outlive those of a `start-first` update that failed beside it.
@@ -34,6 +34,10 @@ def with_ends_dated(tasks: Sequence[Task]) -> list[Task]:
             if task.created < successor.created < task.seen:
                 dated[task.id] = replace(task, seen=successor.created)
     return [dated.get(task.id, task) for task in tasks]
+
+
+def _ended_by_itself(task: Task) -> bool:
+    return task.ending and (task.failed or task.exited_with_0)
 
 
 def with_completed(

@@ -17,11 +17,11 @@ Each sign excuses only the tasks of one moment, so a crash loop outlasts it.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from operator import attrgetter
 
 from bridge.model.swarm.service import Task
+from bridge.model.swarm.slots import slots_with
 
 _LOST_CODE = 255
 _LOST_CONTAINER = f"task: non-zero exit ({_LOST_CODE})"
@@ -56,21 +56,14 @@ def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
     candidates = [task for task in tasks if may_be_rebooted(task)]
     if not candidates:
         return frozenset()
-    successors = _successors(tasks)
+    slots = slots_with(candidates, tasks)
+    successors = {task.id: after for slot in slots for task, after in pairwise(slot)}
     by_node: defaultdict[str, list[Task]] = defaultdict(list)
     for task in tasks:
         by_node[task.node].append(task)
     return frozenset(
         task.id for task in candidates if _was_rebooted(task, successors, by_node[task.node])
     )
-
-
-def _successors(tasks: Iterable[Task]) -> dict[str, Task]:
-    """Return the next task of each task's slot, by the id of the former."""
-    slots: defaultdict[tuple[str, tuple[int, str]], list[Task]] = defaultdict(list)
-    for task in sorted(tasks, key=attrgetter("created")):
-        slots[task.service_id, task.place].append(task)
-    return {task.id: after for slot in slots.values() for task, after in pairwise(slot)}
 
 
 def _was_rebooted(task: Task, successors: Mapping[str, Task], neighbours: Sequence[Task]) -> bool:

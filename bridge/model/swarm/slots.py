@@ -1,0 +1,23 @@
+"""Orders tasks by the slot in which one succeeds another."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from operator import attrgetter
+
+from bridge.model.swarm.service import Task
+
+
+def slots_with(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
+    """Return the tasks of each slot that has one of the wanted tasks, oldest first.
+
+    Few slots have a task that failed, so the others are not sorted.
+    """
+    slots: dict[tuple[str, tuple[int, str]], list[Task]] = {}
+    for task in wanted:
+        slots[task.service_id, task.place] = []
+    for task in tasks:
+        slot = slots.get((task.service_id, task.place))
+        if slot is not None:
+            slot.append(task)
+    return [sorted(slot, key=attrgetter("created")) for slot in slots.values()]
