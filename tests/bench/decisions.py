@@ -25,6 +25,7 @@ SIZES = {300: Size(300, 100, 15), 1000: Size(1000, 300, 16), 3000: Size(3000, 10
 ROUNDS = 21
 
 # It imports the tree in its working directory, and measures one round for each line that it reads.
+# The paths are those of 0.4.0, which later trees keep.
 _DECIDER = """
 import gc, sys, time
 from dataclasses import replace

@@ -398,9 +398,11 @@ def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
     """Leave a service where it is if the wanted version is withheld (I15); else return None."""
     target, service = binding.target, binding.service
     why = target.why_withheld(wanted)
+    if why is None:
+        return None
     # A skipped service counts as having the version, though it may lack some of its files.
     present_files = {reference.file for reference in service.references_to([wanted.id])}
-    if why is None or (present_files and present_files.issuperset(binding.files.needs.values())):
+    if present_files and present_files.issuperset(binding.files.needs.values()):
         return None
     references = service.references_to(version.id for version in target.own)
     binding = replace(binding, files=Files(references=references))

@@ -148,6 +148,6 @@ def _newest_identity(target: Target) -> Identity | None:
     if isinstance(target.create, MintGeneration):
         return Identity(target.create.source, ONE_LIFE, target.create.version, ONE_LIFE)
     identities = [version.identity for version in target.mirrors[:1]]
-    if target.current:
+    if target.current and target.current not in identities:
         identities.append(target.current)
     return max(identities, default=None)

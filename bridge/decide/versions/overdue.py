@@ -99,7 +99,7 @@ def running_content_created(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
     """Return the time of the oldest content that a live task has; None if no task runs with any."""
-    if oldest_running(versions, world) is None:
+    if not _any_runs(versions, world):
         return None
     dates = content_dates(versions, world, ageless)
     used = _with_oldest_content(versions, dates, world)
@@ -121,8 +121,11 @@ def oldest_running(versions: Iterable[SecretVersion], world: World) -> Identity 
     runs without one then.
     """
     versions = tuple(versions)
-    runs = any(version.id in world.swarm.running_ids for version in versions)
-    return _oldest_live(versions, world) if runs else None
+    return _oldest_live(versions, world) if _any_runs(versions, world) else None
+
+
+def _any_runs(versions: Iterable[SecretVersion], world: World) -> bool:
+    return any(version.id in world.swarm.running_ids for version in versions)
 
 
 def _oldest_live(versions: Iterable[SecretVersion], world: World) -> Identity | None:

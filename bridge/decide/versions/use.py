@@ -41,6 +41,8 @@ def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) 
         in_use = swarm.numbers_by_life.get((identity.source, identity.path_created), ())
         if any(version.since.version <= number < identity.version for number in in_use):
             return True
+    if not swarm.standing_in_files:
+        return False  # no skipped service keeps any file
     # A skipped service may keep a file for ever; that counts once the newest version replaces it.
     kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
     return not newest.unchanged.issuperset(kept)

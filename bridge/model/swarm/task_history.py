@@ -157,6 +157,8 @@ class Slot:
             after: Tasks that ended before this time are left out.
             having: Ids of the secrets that a task must have had.
         """
+        if not any(self.outcomes):
+            return []  # no task has ended
         matching = []
         for task, outcome in zip(self.tasks, self.outcomes, strict=True):
             if outcome in outcomes and task.seen > after and task.secret_ids.issuperset(having):
