@@ -20,6 +20,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from bridge.model.content import costs
 from bridge.model.content.costs import STEP, OverBudget, size_of
+from bridge.model.content.method_names import METHODS, prefer_fields
 
 MAX_STEPS = 1_000_000
 
@@ -123,7 +124,19 @@ class Sandbox(ImmutableSandboxedEnvironment):
 
     def getitem(self, obj: Any, argument: Any) -> Any:
         """Look up an item, also for a filter's ``attribute``, and charge for the key."""
-        return super().getitem(obj, _paid(argument))
+        key = _paid(argument)
+        if isinstance(obj, dict) and isinstance(key, str) and key in METHODS and key not in obj:
+            return self.undefined(obj=obj, name=key)  # jinja2 would return the map's method
+        return super().getitem(obj, key)
+
+    def parse(
+        self, source: str, name: str | None = None, filename: str | None = None
+    ) -> nodes.Template:
+        """Parse a template, in which a field may have the name of a map's method."""
+        tree = super().parse(source, name, filename)
+        prefer_fields(tree)
+        tree.set_environment(self)
+        return tree
 
     def metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
         """Compile a template, with payments wherever the sandbox has no hook of its own."""

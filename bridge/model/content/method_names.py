@@ -1,0 +1,35 @@
+"""Lets ``fields.values`` mean the field of that name, and only ``fields.values()`` the method.
+
+After a dot, jinja2 prefers a map's method to its key, and would put the method's address in a file.
+"""
+
+from __future__ import annotations
+
+from jinja2 import nodes
+from jinja2.visitor import NodeTransformer
+
+METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
+
+
+def prefer_fields(tree: nodes.Template) -> None:
+    """Rewrite each ``x.values`` that is never called to ``x["values"]``."""
+    callees: list[nodes.Node] = [call.node for call in tree.find_all(nodes.Call)]
+    called_names = {callee.name for callee in callees if isinstance(callee, nodes.Name)}
+    for assignment in tree.find_all(nodes.Assign):  # as in {% set get = fields.get %}
+        target = assignment.target
+        if isinstance(target, nodes.Name) and target.name in called_names:
+            callees.append(assignment.node)
+    ambiguous = {id(node) for node in tree.find_all(nodes.Getattr) if node.attr in METHODS}
+    if uncalled := ambiguous - set(map(id, callees)):
+        _ToKeys(uncalled).visit(tree)
+
+
+class _ToKeys(NodeTransformer):
+    def __init__(self, node_ids: set[int]) -> None:
+        self._node_ids = node_ids
+
+    def visit_Getattr(self, node: nodes.Getattr) -> nodes.Expr:  # noqa: N802 - jinja2's name
+        self.generic_visit(node)
+        if id(node) in self._node_ids:
+            return nodes.Getitem(node.node, nodes.Const(node.attr), node.ctx)
+        return node
