@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from bridge.check.adoption import hold_message, with_file_warning
 from bridge.check.bake import check_bake
 from bridge.check.causes import refused_content
+from bridge.check.images import check_digests
 from bridge.check.jobs import check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
@@ -89,7 +90,8 @@ def check_swarm(
             Level.NOTE,
             "docker",
             "the managers keep the key to all Docker secrets unprotected on their disks;"
-            " `docker swarm update --autolock=true` asks for one at each start",
+            " `docker swarm update --autolock=true` locks it, and each restart of a manager then"
+            " needs `docker swarm unlock`",
         )
     vault = vault_view or infer_vault(desired, view, now)
     resolved = resolve(desired, World(vault, view))
@@ -236,6 +238,7 @@ def _check_services(
     nodes: Sequence[Json],
 ) -> Iterator[Finding]:
     advised: set[str] = set()
+    image_names: dict[str, str] = {}
     unmapped = _unmapped_version_ids(desired, view)
     aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
     for secret in desired.secrets:
@@ -251,6 +254,8 @@ def _check_services(
             yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
             if service.id not in advised:
                 advised.add(service.id)
+                if not service.stays_held:
+                    image_names[service.name] = _image_name(raw)
                 named = aliases.get(service.name, ())
                 is_worker = seems_a_worker(service, view)
                 yield from _check_spec(
@@ -261,6 +266,7 @@ def _check_services(
                 )
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)
+    yield from check_digests(image_names)
     yield from check_vault_services(desired, view)
     yield from check_stacks(desired, view)
     yield from check_aliases(desired, view)
@@ -301,6 +307,7 @@ def _check_spec(
         timeout=timeout,
         aliases=aliases,
         is_worker=is_worker,
+        has_room=not lack_of_room({**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes),
     )
     for warning in warnings:
         yield Finding(Level.WARNING, service.name, warning)

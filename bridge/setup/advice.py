@@ -31,6 +31,7 @@ def advice(
     timeout: float = inf,
     aliases: Sequence[str] = (),
     is_worker: bool = False,
+    has_room: bool = True,
 ) -> Iterator[str]:
     """Yield each setting that may interrupt the service during a roll, with its remedy.
 
@@ -42,6 +43,7 @@ def advice(
         timeout: ``rollout.timeout`` in seconds.
         aliases: The aliases that its stack's file may name for it.
         is_worker: Whether its tasks exit with 0 by design.
+        has_room: Whether a node could take a further task while the present ones run.
     """
     spec = service["Spec"]
     update: Json = spec.get("UpdateConfig") or {}
@@ -53,7 +55,8 @@ def advice(
     # An UpdateConfig without Parallelism has 0, which means all tasks.
     parallelism = update.get("Parallelism", 0) if update else 1
     if tasks and not start_first and not 0 < parallelism < tasks:
-        yield f"not zero-downtime: {_downtime_advice(spec, image, tasks, parallelism, aliases)}"
+        downtime = _downtime_advice(spec, image, tasks, parallelism, aliases, has_room=has_room)
+        yield f"not zero-downtime: {downtime}"
     if looked:
         yield from _health_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
@@ -78,7 +81,13 @@ def writable_mounts(spec: Json) -> list[Json]:
 
 
 def _downtime_advice(
-    spec: Json, image: Json | None, tasks: int, parallelism: int, aliases: Sequence[str]
+    spec: Json,
+    image: Json | None,
+    tasks: int,
+    parallelism: int,
+    aliases: Sequence[str],
+    *,
+    has_room: bool,
 ) -> str:
     """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
     if tasks > 1:
@@ -95,6 +104,11 @@ def _downtime_advice(
             " time with `rollout.windows`"
         )
         return f"{text}. But {second_restart(aliases)}" if aliases else text
+    if not has_room:
+        return (
+            f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
+            " one; choose the time with `rollout.windows`, or add a node and check again"
+        )
     replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
     return f"{why}; give it {replica}`update_config: {{order: start-first}}`"
 
@@ -110,31 +124,30 @@ def second_restart(aliases: Sequence[str]) -> str:
 
 
 def _shared_data_advice(spec: Json, tasks: int) -> Iterator[str]:
-    """Yield the settings that let two tasks write to one volume or directory at once."""
-    risk = "which corrupts a database; unless the application is built for that,"
-    sections = {"UpdateConfig": "update_config", "RollbackConfig": "rollback_config"}
-    fixes = [
-        f"`{name}: {{order: stop-first}}`"
-        for key, name in sections.items()
-        if (spec.get(key) or {}).get("Order") == "start-first"
-    ]
-    if fixes and (paths := _shared_paths(spec, ".Task.ID", ".Task.Name")):
-        yield (
-            f"risk of data loss: with `start-first` the old and the new task both write to {paths},"
-            f" {risk} set {' and '.join(fixes)}"
-        )
+    """Yield one warning for all settings that let two tasks write to a volume at once."""
+    paths = _shared_paths(spec, ".Task.ID", ".Task.Name")
+    causes, fixes = [], []
+    for key, name in (("UpdateConfig", "update_config"), ("RollbackConfig", "rollback_config")):
+        if (spec.get(key) or {}).get("Order") == "start-first":
+            fixes.append(f"`{name}: {{order: stop-first}}`")
+    if fixes:
+        causes.append("`start-first` runs the new task beside the old")
     grace = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("StopGracePeriod", 0) / _NANO
-    if grace >= _LONGEST_WAIT_FOR_STOP and (paths := _shared_paths(spec, ".Task.ID", ".Task.Name")):
-        yield (
-            f"risk of data loss: with `stop_grace_period: {duration_text(grace)}` the old task may"
-            " still be stopping when Swarm starts the new one, after 60 s even with `stop-first`;"
-            f" both then write to {paths}, {risk} set `stop_grace_period: 50s` or less"
-        )
+    if grace >= _LONGEST_WAIT_FOR_STOP:
+        causes.append(f"the old task may take {duration_text(grace)} to stop, and Swarm waits 60 s")
+        fixes.append("`stop_grace_period: 50s` or less")
     limit = (spec["TaskTemplate"].get("Placement") or {}).get("MaxReplicas")
     may_share_node = tasks > 1 and limit != 1 and "Replicated" in spec["Mode"]
-    if may_share_node and (paths := _shared_paths(spec, ".Task.")):
+    if may_share_node and (of_all_slots := _shared_paths(spec, ".Task.")):
+        if not causes:
+            paths = of_all_slots
+        causes.append("replicas may share a node")
+        fixes.append("`replicas: 1`")
+    if paths and causes:
         yield (
-            f"risk of data loss: replicas on one node all write to {paths}, {risk} run one replica"
+            f"two tasks can write to {paths} at once ({'; '.join(causes)}). Separate files, such as"
+            " uploads, need no change. If a database keeps its files there, that is a risk of data"
+            f" loss: set {' and '.join(fixes)}"
         )
 
 

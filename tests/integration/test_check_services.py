@@ -16,9 +16,10 @@ def _service(lab, name, **fields):
 
 
 def _warnings(lab):
+    """Return the warnings by service, without the one on the tests' image, which has no digest."""
     warnings = {}
     for finding in lab.json("check")["findings"]:
-        if finding["level"] == "warning":
+        if finding["level"] == "warning" and finding["where"] != "images":
             name = finding["where"].removeprefix(lab.prefix)
             warnings[name] = warnings.get(name, "") + finding["message"]
     return warnings
@@ -39,6 +40,7 @@ def test_a_writable_mount_is_never_given_a_second_task(lab):
         "slot-overlap": (2, {}, slot),
         "rollback": (1, STOP_FIRST, mounts()),
         "twice": (2, STOP_FIRST, mounts()),
+        "both": (2, {}, mounts()),
         "slots": (2, STOP_FIRST, slot),
         "socket": (2, {}, mounts(Type="bind", Source="/run/app.sock")),
         "evidence": (2, {}, mounts(Target="/var/lib/vault-bridge")),
@@ -58,7 +60,9 @@ def test_a_writable_mount_is_never_given_a_second_task(lab):
     for name in ("readonly", "tmpfs"):
         assert "a second replica or" in warnings[name]
     endangered = {name for name, text in warnings.items() if "risk of data loss" in text}
-    assert endangered == {"overlap", "slot-overlap", "rollback", "twice"}
+    assert endangered == {"overlap", "slot-overlap", "rollback", "twice", "both"}
+    assert warnings["both"].count("risk of data loss") == 1
+    assert "stop-first}` and `replicas: 1`" in warnings["both"]
     assert "`rollback_config: {order: stop-first}`" in warnings["rollback"]
 
 
@@ -124,3 +128,30 @@ def test_a_service_that_stays_on_a_hand_made_version_is_reported(lab):
     warnings = _warnings(lab)
     assert warnings.keys() == {"forgotten"}
     assert lab.name("db_v1") in warnings["forgotten"]
+
+
+def test_images_without_a_digest_get_one_warning_and_exit_code_0(lab):
+    images = {"a": "shop:1", "b": "localhost:1/shop", "pinned": f"shop:1@sha256:{'0' * 64}"}
+    for name, image in images.items():
+        _service(lab, name, Image=image)
+    _service(lab, "stranger")
+    lab.secret("db", {name: {} for name in images})
+    lab.rotate("db")
+    (finding,) = (f for f in lab.json("check", code=0)["findings"] if "digest" in f["message"])
+    assert finding["level"] == "warning"
+    assert f"image of {lab.name('a')}, {lab.name('b')}:" in finding["message"]
+
+
+def test_no_second_task_is_advised_that_no_node_could_take(lab):
+    def publish(spec):
+        port = {"TargetPort": 80, "PublishedPort": 18093, "PublishMode": "host"}
+        spec["EndpointSpec"]["Ports"] = [port]
+
+    lab.service("port", replicas=1, update=STOP_FIRST)
+    lab.swarm.update_service(lab.name("port"), publish)
+    lab.secret("db", {"port": {}})
+    lab.rotate("db")
+    warning = _warnings(lab)["port"]
+    assert "host-mode port" in warning
+    assert "start-first" not in warning
+    assert "second replica" not in warning
