@@ -140,7 +140,8 @@ def test_shop_example_passes_check_on_the_documented_setup(quick: Scene, clean: 
     quick.config.write_text(instead(example, own))
     output = reader.follow("vault-bridge policy --commands | sh >&2; vault-bridge check")
     assert "secret/apps/mail becomes app_mail" in output
-    assert "No errors and no warnings" in output
+    (problem,) = (line for line in output.splitlines() if line.startswith(("warning", "error")))
+    assert "no digest pins the image" in problem  # the tests have no registry
 
 
 @pytest.mark.parametrize("rotations", [2, pytest.param(10, marks=pytest.mark.acceptance)])

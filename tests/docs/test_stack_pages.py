@@ -50,13 +50,19 @@ def test_from_set_up_to_uninstall(site, managers):
     site.uninstall()
 
 
+def _assert_only_the_image_is_warned_of(site):
+    """Without a registry, the shop's image has no digest."""
+    lines = site.sh("vault-bridge check").splitlines()
+    (problem,) = (line for line in lines if line.startswith(("warning", "error")))
+    assert "no digest pins the image of shop_api:" in problem
+
+
 @pytest.mark.acceptance
 def test_later_changes(site):
     """Publish the page later, rotate the login, and roll back a stack whose tasks fail."""
     site = site(1)
     site.set_up()
-    output = site.sh("vault-bridge check")
-    assert "warning" not in output.replace("No errors and no warnings", "")
+    _assert_only_the_image_is_warned_of(site)
 
     site.add(OWN, "Set it up")
     site.sh(script_of(OWN))
@@ -100,7 +106,7 @@ def test_set_up_with_vault_below_a_path_prefix(site):
     with site.reverse_proxy("/vault"):
         site.set_up()
         assert "db_password" in site.sh("vault-bridge list")
-        assert "No errors and no warnings" in site.sh("vault-bridge check")
+        _assert_only_the_image_is_warned_of(site)
 
 
 @pytest.mark.acceptance
