@@ -23,6 +23,8 @@ SHORT_PERIOD, SHORT_FOR = 0.25, 2.0
 _FINAL_AFTER = {Result.DONE: 0.0, Result.SKIPPED: 0.0, Result.HELD: 3.0, Result.AWAY: 30.0}
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
 
+_UNDER_WAY = (Result.ROLLING, Result.UNCONFIRMED)
+
 
 def follow(
     poll: Callable[[], Verdicts],
@@ -117,7 +119,14 @@ def conclusion(goal: Goal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[
         yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
         lines = list(_step_lines(unfinished))
-        yield from lines or ["To do: wait again; if nothing changes, tell the swarm's operators"]
+        yield from lines or [f"To do: {_general_step(unfinished)}"]
+
+
+def _general_step(unfinished: Verdicts) -> str:
+    """Return the advice for verdicts that have none; only what is under way is worth a wait."""
+    if all(verdict.result in _UNDER_WAY for verdict in unfinished.values()):
+        return "wait again; if nothing changes, tell the swarm's operators"
+    return "tell the swarm's operators; `vault-bridge status` shows them the next steps"
 
 
 def _step_lines(verdicts: Verdicts) -> Iterator[str]:

@@ -291,13 +291,33 @@ def _judge_secret(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict
     superseded = _is_superseded(goal, status)
     complete = _matches(goal, status, status.complete)
     if not complete and _has_failed(goal, status):
-        earlier = Verdict(Result.FAILED, f"v{goal.wanted.version} failed; now {status.summary}")
-        return earlier if superseded else _verdict_from_status(Result.FAILED, status)
+        return _judge_failed(goal, status)
     if superseded:
         return _judge_superseded(goal, status, complete=complete)
     if complete:
         return _judge_complete(goal, status, changed=changed)
     return _judge_incomplete(goal, status)
+
+
+def _judge_failed(goal: Goal, status: SecretStatus) -> Verdict:
+    """Judge a failed version. Waiting cannot cure it, so its verdict always has a step."""
+    has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
+    if _is_superseded(goal, status) or has_successor:
+        message = f"v{goal.wanted.version} failed; now {status.summary}"
+        return Verdict(Result.FAILED, message, _step_to_newest(goal, status))
+    verdict = _verdict_from_status(Result.FAILED, status)
+    if verdict.to_do:
+        return verdict
+    # A status has no steps while services are still being rolled back.
+    is_written = goal.current is not None and goal.path == status.source
+    remedy = "write a corrected value" if is_written else "request a new credential"
+    return replace(verdict, to_do=f"find the cause in the service's log, then {remedy}")
+
+
+def _step_to_newest(goal: Goal, status: SecretStatus) -> str:
+    if goal.current is None:  # a role's path needs the number
+        return f"wait for the newest credential: --version {status.vault_version}"
+    return "wait for the current version: leave out --version"
 
 
 def _has_failed(goal: Goal, status: SecretStatus) -> bool:
@@ -365,10 +385,7 @@ def _judge_superseded(goal: Goal, status: SecretStatus, *, complete: bool) -> Ve
     if complete and status.rollout == "held" and not goal.until_unused:
         return Verdict(Result.DONE, status.summary)  # the status's advice is on the later version
     message = f"v{goal.wanted.version} is superseded: {status.summary}"
-    to_do = "wait for the current version: leave out --version"
-    if goal.current is None:  # a role's path needs the number
-        to_do = f"wait for the newest credential: --version {status.vault_version}"
-    return Verdict(Result.HELD, message, to_do)
+    return Verdict(Result.HELD, message, _step_to_newest(goal, status))
 
 
 def _judge_complete(goal: Goal, status: SecretStatus, *, changed: bool) -> Verdict:

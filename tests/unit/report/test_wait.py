@@ -401,3 +401,26 @@ def test_the_age_of_a_write_includes_the_wait():
     goal = Goal("kv/db", version, version, age=6.0)
     (line,) = conclusion(goal, {("default", "db"): Verdict(Result.DONE, "")}, waited=191.0)
     assert "written 3m ago" in line
+
+
+@pytest.mark.parametrize(
+    ("current", "step"), [(2, "write a corrected value"), (3, "leave out --version")]
+)
+def test_a_failure_has_a_step_even_if_its_status_has_none(current, step):
+    world = swarm(BAKED, FAILED, on=1, current=current)
+    documents = project(DESIRED, world, plan_of(DESIRED, world)).documents
+    secrets = {"db": replace(documents["secrets/db"], to_do="", steps=())}
+    instance = Instance(
+        folder="f", heartbeat=BEAT, age=0, answered=True, index=documents["index"], secrets=secrets
+    )
+    goal = Goal(str(PATH), Version(2, created(2)), Version(current, created(current)))
+    verdict = judge(goal, instance)["db"]
+    assert verdict.result == Result.FAILED
+    assert step in verdict.to_do
+
+
+@pytest.mark.parametrize("result", ["rolling", "unconfirmed", "held", "away", "failed"])
+def test_another_wait_is_advised_only_for_what_is_under_way(result):
+    goal = Goal("kv/db", Version(2, created(2)), None)
+    *_, step = conclusion(goal, {("default", "db"): Verdict(Result(result), "")})
+    assert ("wait again" in step) == (result in ("rolling", "unconfirmed"))
