@@ -112,7 +112,9 @@ def _command_callback(
                     follow = partial(
                         _follow, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    code = _await_all(options, operator, names, follow, timeout, back=back)
+                    code = _await_all(
+                        options, operator, names, follow, timeout, back=back, until=until
+                    )
             finally:
                 done = code == Exit.DONE
                 if options.as_json:
@@ -132,6 +134,7 @@ def _await_all(
     timeout: float,
     *,
     back: bool,
+    until: Until,
 ) -> Exit:
     """Follow each secret's request within one timeout, and return the worst exit code."""
     began = time.monotonic()
@@ -143,7 +146,25 @@ def _await_all(
         expected = [each for each in operator.expected if name in ("", each.secret)]
         plan = follow(name, remaining, expected=expected)
         codes.append(_report_outcome(options, plan, name, expected, back=back))
+        if until == Until.ENDED:
+            codes.append(_report_unrevoked(plan, name))
     return max(codes)
+
+
+def _report_unrevoked(plan: Plan, name: str) -> Exit:
+    """Warn if the credential that was to be replaced is still valid, and return the exit code."""
+    from bridge.decide.commands.awaited import unreplaced
+
+    kept = [f"v{number}" for c in plan.conditions if c.name == name for number in unreplaced(c)]
+    if not kept:
+        return Exit.DONE
+    say(
+        f"{name} {', '.join(kept)} is not revoked, since no new credential has replaced it. If it"
+        " has leaked and must stop working even at the cost of an outage:"
+        f" `vault-bridge rotate {name} --revoke-first`",
+        err=True,
+    )
+    return Exit.HELD
 
 
 def _only_recorded(*, name: str, now: bool = False, revoke_first: bool = False, **_: object) -> str:

@@ -9,7 +9,7 @@ from bridge.decide.status.refusals import obstructing_refusal
 from bridge.decide.versions.prune import needed_by
 from bridge.model.advice.spelling import Spelling
 from bridge.model.cycle.actions import Annotate, RollService
-from bridge.model.cycle.conditions import ServiceCondition
+from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import HOLDS_ROTATION, State
@@ -142,7 +142,7 @@ def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
 
 
 def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | None:
-    """Return the former credentials that are not revoked yet; None if all are.
+    """Return the former or failed credentials that are not revoked yet; None if all are.
 
     They are revoked once the newest is good, or all of its services are scaled to 0.
 
@@ -152,14 +152,24 @@ def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | No
     leases = [(version, version.leased) for version in versions if version.leased]
     settled = _newest_settled((version for version, lease in leases if not lease.over), swarm)
     if settled is None:
-        return _single("a credential that all services have stayed up on") if leases else None
+        return _single("all services to stay up on the new credential") if leases else None
     alive = [version for version, lease in leases if not lease.ended and version.id != settled.id]
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
     if not alive:
         return None
     refusal = swarm.refusals.get(settled.secret)
-    revocation = _single(f"the revocation of the former credential ({numbers})")
-    return revocation.held_up_by(refusal.message if refusal else "")
+    text = f"the revocation of the former credential ({numbers})"
+    if settled.order < alive[0].order:
+        # The new one has failed or was rolled back, and the one that may have leaked is kept.
+        text = f"the revocation of {numbers}; services are back on v{settled.identity.version}"
+        text += ", which stays valid"
+    return _single(text).held_up_by(refusal.message if refusal else "")
+
+
+def unreplaced(condition: Condition) -> list[int]:
+    """Return the generations that a finished rotation has left valid, since its new one is gone."""
+    newest = condition.vault_version or 0
+    return [lease.version for lease in condition.leases if lease.version < newest]
 
 
 def _newest_settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.commands.awaited import awaited, maybe_due, unended
+from bridge.decide.commands.awaited import awaited, maybe_due, unended, unreplaced
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import UpdateState
@@ -13,6 +13,7 @@ from tests.support.builders import (
     desired_of,
     document,
     generation_secret,
+    leased,
     leased_world,
     plan_of,
     reference,
@@ -57,4 +58,20 @@ def test_unproven_generation_is_awaited_before_any_revocation() -> None:
     view = leased_world([old, new], [service_of("api", "db_v2")]).swarm
     waiting = unended(view.mirrors_of("default", "db"), view)
     assert waiting
-    assert waiting.text == "a credential that all services have stayed up on"
+    assert waiting.text == "all services to stay up on the new credential"
+
+
+def test_a_failed_generation_is_not_called_the_former_one() -> None:
+    failed = generation_secret(2, good=False, labels={RETIRING: "t"})
+    view = leased_world([generation_secret(1), failed], [service_of("api", "db_v1")]).swarm
+    waiting = unended(view.mirrors_of("default", "db"), view)
+    assert waiting
+    assert waiting.text == "the revocation of v2; services are back on v1, which stays valid"
+
+
+def test_a_credential_is_unreplaced_if_it_outlives_its_successor() -> None:
+    for valid, ended, expected in ((1, 2, [1]), (2, 1, [])):
+        gone = generation_secret(ended, labels={RETIRING: "t", ENDED: "t"})
+        world = leased_world([generation_secret(valid), gone], [service_of("api", f"db_v{valid}")])
+        (condition,) = plan_of(desired_of(secrets=[leased("api")]), world).conditions
+        assert unreplaced(condition) == expected
