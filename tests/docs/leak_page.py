@@ -8,13 +8,13 @@ PAGE = "docs/how-to/a-credential-leaked.md"
 
 COMMANDS = {
     "window": ("", "--outside-windows"),
-    "value: write": ("A value in KV", "leaked="),
+    "value: write": ("A value in KV", "vault kv patch"),
     "value: destroy": ("A value in KV", "vault kv destroy"),
     "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
     "dynamic: now": ("A dynamic role", "--now"),
     "dynamic: leases": ("A dynamic role", "vault list"),
     "dynamic: label": ("A dynamic role", "docker secret inspect"),
-    "dynamic: revoke": ("A dynamic role", 'vault lease revoke -sync "$lease"'),
+    "dynamic: revoke": ("A dynamic role", "${lease:?}"),
     "dynamic: first": ("A dynamic role", "--revoke-first"),
     "dynamic: all": ("A dynamic role", "-prefix"),
     "dynamic: proof": ("A dynamic role", 'vault lease lookup "$lease"'),
@@ -24,7 +24,6 @@ COMMANDS = {
     "pipeline: lease": ("A lease that a pipeline wrote", "vault kv get"),
     "pipeline: revoke": ("A lease that a pipeline wrote", "vault lease revoke"),
     "own: tokens": ("The bridge's own credential", "auth/token/accessors"),
-    "mount: paths": ("A whole mount", "vault kv patch"),
 }
 """Each command block's section, and a text that is unique to the block there."""
 

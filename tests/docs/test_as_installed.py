@@ -37,8 +37,10 @@ def task_ids(installed):
 
 
 def test_the_readme_and_a_leaked_value(installed):
-    installed.sh(leak_block("value: write") + leak_block("value: destroy"))
-    assert installed.file("db_password") != "second"
+    (installed.manager.home / "new.json").write_text('{"password": "third"}')
+    assert "v2 may be revoked" in installed.sh(leak_block("value: write"))
+    installed.sh("leaked=2\n" + leak_block("value: destroy"))
+    assert installed.file("db_password") == "third"
     assert installed.vault.get("secret/metadata/shop/db")["versions"]["2"]["destroyed"]
 
     close_windows(installed)  # the new bridge knows of no recent change, and polls slowly

@@ -5,6 +5,8 @@ The commands run as written, except for the names.
 
 from __future__ import annotations
 
+import json
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping
 
@@ -15,7 +17,9 @@ from tests.docs.pages import bash, blocks, instead, sections, tools
 from tests.support.database import Database
 from tests.support.lab import BridgeProcess, Lab
 from tests.support.leases import ASKS, PATH, LeasedDatabase
+from tests.support.password_client import PasswordClients
 from tests.support.postgres import Postgres
+from tests.support.processes import eventually
 from tests.support.swarm import PrivateSwarm
 
 pytestmark = pytest.mark.delivery
@@ -28,11 +32,19 @@ def test_no_command_of_the_page_is_left_out() -> None:
     assert sorted(every) == sorted(map(leak_block, COMMANDS))
 
 
-def test_without_jq_no_value_is_written_awaited_or_destroyed(tmp_path) -> None:
-    stubs = "PATH=; version=1; vault() { echo vault >> calls; }; sleep() { exit 9; }"
-    script = "\n".join((stubs, leak_block("value: write"), leak_block("value: destroy")))
+def test_after_a_failed_write_nothing_is_awaited_or_destroyed(tmp_path) -> None:
+    stubs = 'vault() { echo "$2" >> calls; false; }; vault-bridge() { echo "$1" >> calls; }'
+    (tmp_path / "new.json").touch()
+    script = "\n".join((stubs, leak_block("value: write"), f"({leak_block('value: destroy')})"))
     bash(script, tmp_path, {}, 1)
-    assert not (tmp_path / "calls").exists()
+    assert (tmp_path / "calls").read_text() == "patch\n"
+    assert (tmp_path / "new.json").exists()
+
+
+def test_an_ordinary_rotation_has_the_commands_that_are_tested_for_a_leak() -> None:
+    write, destroy = blocks(sections("docs/how-to/rotate-without-leases.md")[""])
+    assert write == leak_block("value: write")
+    assert destroy == instead(leak_block("value: destroy"), {"leaked": "old"})
 
 
 @pytest.fixture
@@ -57,13 +69,21 @@ def make(lab: Lab, postgres: Postgres, database: Database) -> Iterator[Make]:
         leased.close()
 
 
-def _run(lab: Lab, names: tuple[str, ...], replacements: Mapping[str, str], code: int = 0) -> str:
+def _run(
+    lab: Lab,
+    names: tuple[str, ...],
+    replacements: Mapping[str, str],
+    code: int = 0,
+    **variables: str,
+) -> str:
     """Run blocks of the page with a test's own names in place of the page's.
 
     Args:
         code: The last command's exit code.
+        variables: Those that the page tells its reader to set.
     """
     environ = {
+        **variables,
         "PATH": tools(lab.folder),
         "HOME": str(lab.folder),
         "VAULT_ADDR": lab.vault.address,
@@ -71,7 +91,7 @@ def _run(lab: Lab, names: tuple[str, ...], replacements: Mapping[str, str], code
         "DOCKER_HOST": lab.swarm.host,
         "BRIDGE_CONFIG": str(lab.config),
     }
-    script = "\n".join(["set -eu", *map(leak_block, names)])
+    script = "\n".join(["set -eu", "exec 2>&1", *map(leak_block, names)])
     return bash(instead(script, replacements), lab.folder, environ, code)
 
 
@@ -94,39 +114,38 @@ def _assert_no_login_failed(load: object) -> None:
 # --- a value in KV -------------------------------------------------------------------------------
 
 
-def test_a_value_in_kv(lab: Lab) -> None:
-    old = lab.rotate("db")
-    lab.secret("db", {"api": {"target": "db"}})
-    lab.service("api", replicas=1)
-    bridge = lab.start()
-    bridge.wait_for("good")
-    replacements = {
-        "secret/shop/db": f"{lab.mount}/db",
-        "db_password": lab.name("db"),
-        "sleep 2": "sleep 0.2",
-    }
-    destroy = {"secret/metadata/shop/db": f"{lab.mount}/metadata/db"}
-    _run(lab, ("value: write", "value: destroy"), {**destroy, **replacements})
-    bridge.wait_for("unused")
-    assert lab.vault.get(f"{lab.mount}/metadata/db")["versions"]["1"]["destroyed"]
-    value = lab.swarm.read(lab.name("api"), "db")[0]
-    lab.canaries.append(value)
-    assert value != old
-
-
-@pytest.mark.acceptance
-def test_a_whole_mount(lab: Lab) -> None:
-    for name in ("one", "two"):
-        lab.secret(name, {"api": {"target": name}}, kv={"path": f"shop/{name}"})
-        lab.rotate(f"shop/{name}")
-    lab.service("api", replicas=1)
+def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
+    """The first try has a password that nobody made valid, so the leaked one is not the newest."""
+    if not isinstance(lab.swarm, PrivateSwarm):
+        pytest.skip("the tasks see this machine's files, which needs a private engine")
+    clients = PasswordClients(lab, postgres)
+    leaked, valid = clients.former.split(), clients.new.split()
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    vault = {"address": lab.vault_address, "auth": auth, "status": {"mount": lab.mount}}
+    lab.settings(vault=vault, poll={"interval": "1s"})
+    lab.vault.write(lab.mount, "db", username=leaked[0], password=leaked[1])
+    lab.secret("db", {}, template="{{ username }} {{ password }}")
     lab.sync()
-    former = [lab.swarm.read(lab.name("api"), name)[0] for name in ("one", "two")]
-    _run(lab, ("mount: paths",), {"secret/shop": f"{lab.mount}/shop"})
-    lab.sync()
-    current = [lab.swarm.read(lab.name("api"), name)[0] for name in ("one", "two")]
-    lab.canaries += current
-    assert not {*former} & {*current}
+    clients.create("api", "db_v1", "--restart-delay=1s")
+    lab.start().wait_for("good")
+    path = {"secret/shop/db": f"{lab.mount}/db"}
+
+    def write(user: str, password: str, code: int) -> str:
+        (lab.folder / "new.json").write_text(json.dumps({"username": user, "password": password}))
+        return _run(lab, ("value: write",), path, code)
+
+    output = write(valid[0], lab.canary(), 5)
+    assert "Do not revoke" in output
+    assert "write a corrected value" in output
+
+    (named,) = re.findall(r"v(\d+) may be revoked", write(*valid, 0))
+    clients.revoke_former()
+    _run(lab, ("value: destroy",), path, leaked=named)
+    versions = lab.vault.get(f"{lab.mount}/metadata/db")["versions"]
+    assert [number for number in versions if versions[number]["destroyed"]] == ["1"]
+    assert lab.swarm.read(lab.name("api"), "key") == [clients.new]
+    assert clients.up_since("api")
+    assert not (lab.folder / "new.json").exists()
 
 
 # --- a dynamic role ------------------------------------------------------------------------------
@@ -148,6 +167,27 @@ def test_a_dynamic_role_without_an_outage(lab: Lab, make: Make, way: str) -> Non
     _assert_no_login_failed(load)
 
 
+@pytest.mark.acceptance
+def test_a_leaked_credential_whose_successor_fails(lab: Lab, make: Make) -> None:
+    leased = make()
+    leased.first()
+    leased.load(replicas=1, pause=1.0)
+    _started(leased)
+    leaked = leased.credential()
+    role = f"{leased.database.mount}/roles/app"
+    statements = lab.vault.get(role)["creation_statements"]
+    lab.vault.put(role, creation_statements=[*statements, 'ALTER ROLE "{{name}}" NOLOGIN'])
+    name = lab.name("db")
+    output = _run(lab, ("dynamic: now",), {"shop_dsn": name}, 5)
+    assert "former" not in output
+    assert f"{name} v1 is not revoked" in output
+    assert leased.can_login(leaked)
+
+    assert f"`vault-bridge rotate {name} --revoke-first`" in output
+    lab.cli("rotate", name, "--revoke-first")
+    eventually(lambda: not leased.can_login(leaked))
+
+
 def test_a_dynamic_role_at_once(lab: Lab, make: Make) -> None:
     """Vault and the label name the same lease; it is revoked at once, and replaced."""
     leased = make()
@@ -163,9 +203,9 @@ def test_a_dynamic_role_at_once(lab: Lab, make: Make) -> None:
     assert abs(int(output[0]) - time.time()) < 120
     output = _run(lab, ("dynamic: label",), {"shop_dsn": lab.name("db")}).split()
     assert output == [lease]
-    _run(lab, ("dynamic: revoke",), {})  # it reads `leases.txt`, which the first block wrote
+    _run(lab, ("dynamic: revoke",), {}, lease=lease)
     assert not leased.can_login(former)
-    _run(lab, ("dynamic: proof",), {'lookup "$lease"': f"lookup {lease}"}, 2)
+    _run(lab, ("dynamic: proof",), {}, 2, lease=lease)
     leased.settle_on(2)
     _assert_replaced_with_warning(bridge)
     assert leased.can_login(leased.credential())
