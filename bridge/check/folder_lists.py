@@ -122,13 +122,13 @@ def check_period(
 def _describe_period(paths: int, load: Load, period: float) -> str:
     every = duration_text(round(period, 1))
     if not load.in_kv:
-        return f"each role of Vault is asked for at least every {every}"
+        return f"each role in Vault is polled at least every {every}"
     roles = load.units - load.in_kv
     kv_paths = paths - roles
     noun = "KV path" if roles else "path"
     subject = f"the one {noun}" if kv_paths == 1 else f"each of {kv_paths} {noun}s"
     together = f", in {counted(load.in_kv, 'request')}" if load.in_kv != kv_paths else ""
-    return f"{subject} of Vault is asked for every {every}{together}"
+    return f"{subject} in Vault is polled every {every}{together}"
 
 
 def _listed_finding(mount: str, units: list[Unit]) -> Finding:

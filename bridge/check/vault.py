@@ -161,7 +161,7 @@ def _unreadable_finding(
         where: Keys of the secrets built from the source; empty if there are none.
     """
     if not where and unreadable.reason == Reason.PATH_MISSING:
-        message = f"{unreadable.message}; writing it asks for the first rotation"
+        message = f"{source} does not exist yet, which is fine: a write to it requests a rotation"
         return Finding(Level.NOTE, _auxiliary_keys(source, desired), message)
     message = f"{unreadable.reason}: {unreadable.message}"
     if unreadable.reason == Reason.PERMISSION_DENIED:

@@ -218,4 +218,4 @@ def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) 
     if options.as_json:
         print_json({"deployed": True, "leader": leader_json(leader)})
     else:
-        say(f"Deployed. The bridge on {leader.host} leads; `vault-bridge sync` follows its work.")
+        say(f"Deployed. The bridge on {leader.host} leads; `vault-bridge status` shows its work.")

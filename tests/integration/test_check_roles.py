@@ -13,14 +13,14 @@ def _messages(lab, level, code):
 
 def test_the_smallest_limit_is_the_lifetime(lab, database, leased_database):
     leased = leased_database(services=(), default_ttl="1h", max_ttl="9000h")
-    assert "gives 1h at a time, 32d at most" in lab.cli("check")
+    assert "leases of 1h, renewable up to 32d" in lab.cli("check")
     lab.vault.put("sys/auth/token/tune", max_lease_ttl="72h")
     try:
-        assert "3d at most; `max_lease_ttl` of the mount auth/token/" in lab.cli("check")
+        assert "up to 3d; `max_lease_ttl` of the mount auth/token/" in lab.cli("check")
     finally:
         lab.vault.put("sys/auth/token/tune", max_lease_ttl="system")
     lab.vault.put(f"auth/token/roles/{leased.token_role}", token_explicit_max_ttl="5h")
-    assert "5h at most; `token_explicit_max_ttl`" in lab.cli("check")
+    assert "up to 5h; `token_explicit_max_ttl`" in lab.cli("check")
 
     lab.vault.put(f"sys/mounts/{database.mount}/tune", max_lease_ttl="10m")
     assert database.issue("app")["lease_duration"] == 600
@@ -33,7 +33,7 @@ def test_the_smallest_limit_is_the_lifetime(lab, database, leased_database):
 
 def test_the_servers_own_limit_counts_without_a_tuned_mount(lab, leased_database):
     leased_database(services=(), default_ttl="9000h", max_ttl="9000h", custody=False)
-    assert "gives 32d at a time, 32d at most" in lab.cli("check")
+    assert "leases of 32d, renewable up to 32d" in lab.cli("check")
 
 
 def test_username_and_password_in_two_secrets_are_an_error(lab, database, leased_database):

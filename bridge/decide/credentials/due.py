@@ -80,7 +80,7 @@ def due_of(target: Target, generations: Sequence[Generation], context: Context) 
                 if aliases.urgent
                 else _due_by_rules(target, generations, context).forced_at
             )
-            why = f"its alias needs a value: {aliases.lacking}"
+            why = f"its alias can only be made from a new credential: {aliases.lacking}"
             return Due(at=context.now, open=False, forced_at=forced_at, why=why)
     return _due_by_rules(target, generations, context)
 

@@ -144,7 +144,7 @@ def _need_by_stage(
             step, reason = Tend.MAKE_PERMANENT, Reason.CUSTODY_PROVISIONAL
             permanent = tending(version, step, reason, why, patience=2.0)
             decision = Decision(chains=one_by_one(permanent))
-            return Need("the token that owns its lease is extended", decision=decision)
+            return Need("the bridge extends its lifetime", decision=decision)
         case Stage.RETIRING:
             absent = absent_users(version, target, context)
             return end_of(

@@ -93,7 +93,9 @@ def _unproven_hold(generation: Generation) -> Hold:
     """Return the hold that keeps services from a generation for now."""
     version, unknown = generation.mirror, generation.unknown
     if generation.stage == Stage.PROVISIONAL:
-        message = f"{version.docker_name} waits until the token that owns its lease is extended"
+        message = (
+            f"{version.docker_name} was just issued; the bridge extends its lifetime, then goes on"
+        )
         return Hold(
             secret=version.secret, reason=Reason.CUSTODY_PROVISIONAL, message=message, waits=True
         )

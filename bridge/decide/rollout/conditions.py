@@ -109,7 +109,9 @@ def _report_suspected_loop(rollout: ServiceRollout) -> None:
         message = "a task has crashed soon after Swarm started it"
     elif expires_at := hidden_loop_expiry(rollout):
         rollout.wake.append(expires_at)
-        message = f"{VANISHING}; a service whose tasks exit by design needs `kind: worker`"
+        message = VANISHING
+        if rollout.service.declared is None:
+            message += "; a service whose tasks exit by design needs `kind: worker`"
     else:
         return
     reason = Reason.SERVICE_UNHEALTHY

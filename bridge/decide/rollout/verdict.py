@@ -442,7 +442,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
         return
     ids = frozenset(change.version.id for change in changes)
     why = f"Swarm rolled the service back ({service.update_message})"
-    if error := last_error(tasks, ids):
+    if error := last_error(tasks, ids, service):
         why += f"; a task reported: {error}"
     start_error = swarmed_back(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
@@ -492,7 +492,8 @@ def judge_cut_short(rollout: ServiceRollout) -> None:
             _judge_trial(rollout, change)
     if failed:
         # Deploys may come too often for Swarm's verdict, or erase it.
-        error = last_error(failed_tasks, frozenset(change.version.id for change in failed))
+        failed_ids = frozenset(change.version.id for change in failed)
+        error = last_error(failed_tasks, failed_ids, rollout.service)
         why = f"its tasks failed between deploys; a task reported: {error}"
         judge(Failure(rollout, failed, why, reverted=True))
 

@@ -72,8 +72,8 @@ def _note(cause: str | None, ends_at: float, run_proves_at: float) -> str | None
     if run_proves_at == inf:
         return no_run
     if run_proves_at > ends_at:
-        return f"{no_run}: as a worker it bakes until one does, or {timestamp(run_proves_at)}"
-    return f"it bakes until {timestamp(ends_at)}, since {cause}" if cause else None
+        return f"{no_run}: as a worker it is watched until one does, or {timestamp(run_proves_at)}"
+    return f"its tasks must stay up until {timestamp(ends_at)}, since {cause}" if cause else None
 
 
 def _length(

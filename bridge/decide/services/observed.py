@@ -9,8 +9,8 @@ from math import inf
 from bridge.decide.context import Context
 from bridge.decide.services.bake import bake_of
 from bridge.decide.services.progress import (
-    NO_ERROR,
     Progress,
+    exit_without_error,
     on_trial,
     progress_of,
     settled_at,
@@ -144,7 +144,9 @@ def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, .
     loop = context.swarm.history_of(service).loop_to_report(context.now)
     if loop is None:
         return "", ()
-    error = NO_ERROR if loop.latest.exited_with_0 else loop.latest.error or "no error"
+    error = loop.latest.error or "no error"
+    if loop.latest.exited_with_0:
+        error = exit_without_error(service)
     return f"its tasks fail again and again; the latest reported: {error}", (loop.expires_at,)
 
 

@@ -25,9 +25,10 @@ from bridge.model.swarm.task_history import (
 )
 from bridge.model.swarm.view import SwarmView
 
+_EXITED_WITH_0 = "no error, but it exited with code 0, as a task does when its health check fails"
 NO_ERROR = (
-    "no error, but it exited with code 0, as a task does when its health check fails; a service"
-    " that does so by design needs `kind: worker` or `kind: job`, and any other `kind: server`"
+    f"{_EXITED_WITH_0}; a service that does so by design needs `kind: worker` or `kind: job`, and"
+    " any other `kind: server`"
 )
 """The engine stops an unhealthy container; if that exits with 0, its task is ``complete``."""
 
@@ -115,12 +116,14 @@ class Progress:
     @property
     def text(self) -> str:
         """A message that says how many tasks have the wanted secrets."""
-        are = "task is" if self.desired == 1 else "tasks are"
-        summary = f"{len(self.good)} of {self.desired} {are} on it"
+        run = "task runs" if self.desired == 1 else "tasks run"
+        summary = f"{len(self.good)} of {self.desired} {run} with this version"
         if not self.others:
             return summary
-        still = "still stopping" if len(self.good) >= self.desired else "still on another version"
-        return f"{summary}, {self.others} {still}"
+        # With `start-first`, old and new tasks together outnumber the replicas.
+        new = "new task is" if self.desired == 1 else "new tasks are"
+        old = "old task has" if self.others == 1 else "old tasks have"
+        return f"{len(self.good)} of {self.desired} {new} up; {self.others} {old} yet to stop"
 
     @property
     def words(self) -> str:
@@ -174,7 +177,7 @@ def progress_of(
         stale=sum(not task.ending for task in lingering),
         desired=desired,
         converged=_has_converged(service, wanted, desired - len(good), len(lingering)),
-        error=last_error(runs.without_regular(current), wanted),
+        error=last_error(runs.without_regular(current), wanted, service),
         starts=Starts([task for task in current if not task.lost]),
         runs=runs,
         reaches_no_node=0 < service.desired_tasks <= len(skipped),
@@ -198,11 +201,18 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
     return steady and not others and missing <= 0
 
 
-def last_error(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
+def last_error(
+    tasks: Iterable[Task], wanted: frozenset[str], service: Service | None = None
+) -> str:
     """Return the latest error of a task with the wanted secrets; empty without one."""
     finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
     latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
-    return (latest.error or NO_ERROR) if latest else ""
+    return (latest.error or exit_without_error(service)) if latest else ""
+
+
+def exit_without_error(service: Service | None) -> str:
+    """Return the words for an exit with 0, which advise ``kind`` unless it is set already."""
+    return _EXITED_WITH_0 if service and service.declared else NO_ERROR
 
 
 def is_coming_back(service: Service, tasks: Iterable[Task]) -> bool:

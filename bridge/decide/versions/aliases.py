@@ -216,7 +216,7 @@ def why_lacking(version: SecretVersion, target: Target, context: Context) -> str
         # A command does not see the leader's memory.
         if name in context.memory.values or context.vault.inferred:
             return None
-        return f"Vault issued {name} only once, and this bridge does not have its value"
+        return f"the value of {name} cannot be read back from Vault or Docker"
     if created.shape not in ("", secret.content.shape):
         return f"{name} was made in another format than the configuration has now"
     document = context.vault.at(secret.source)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.requests import pause_of
+from bridge.model.stored.requests import Do, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import known_moment, timestamp
@@ -79,7 +79,9 @@ def _version_marks(versions: Iterable[SecretVersion], swarm: SwarmView) -> Itera
     for version in versions:
         label = f"v{version.identity.version}"
         if (request := version.asked) and not version.withdrawn:
-            text = f"{_operator_name(request.by)}: {request.do} of {label}, which services follow"
+            text = f"{_operator_name(request.by)}: `{request.do}` chose {label} for the services"
+            if request.do in (Do.ROTATE, Do.RESYNC):
+                text = f"{_operator_name(request.by)}: `{request.do}` created {label}"
             yield Mark(text, known_moment(request.at), request.why)
         if version.deletion:
             yield Mark(f"{label} is {version.deletion} in Vault", None, "")

@@ -178,7 +178,8 @@ def check_role(
         if error := _ttl_error(source, role, secret, timeout):
             yield Finding(Level.ERROR, where, error + cap, Exit.HELD)
             continue
-        message = f"{source} gives {span(role.default_ttl)} at a time, {span(role.max_ttl)} at most"
+        lease, most = span(role.default_ttl), span(role.max_ttl)
+        message = f"{source} gives leases of {lease}, renewable up to {most}"
         if _has_pipeline_lease(secret, source):
             message += ": the pipeline must write a new version before that"
         yield Finding(Level.OK, where, message + cap)

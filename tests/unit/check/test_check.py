@@ -46,7 +46,7 @@ ROLLOUT = Rollout(timeout=600.0)
 @pytest.mark.parametrize(
     ("default", "longest", "level", "words"),
     [
-        (3600.0, 86400.0, Level.OK, "gives 1h at a time, 24h at most"),
+        (3600.0, 86400.0, Level.OK, "gives leases of 1h, renewable up to 24h"),
         (2100.0, 86400.0, Level.ERROR, "set the role's `default_ttl` to 38m or more"),
         (3600.0, 3600.0, Level.OK, ""),
         (2300.0, 3000.0, Level.ERROR, "less than two rolls (20m)"),

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from bridge.decide.services.progress import NO_ERROR, last_error
+from dataclasses import replace
+
+from bridge.decide.services.progress import NO_ERROR, last_error, progress_of
+from bridge.model.configuration.desired import ServiceKind
 from tests.support.builders import service_of, task_of
 
 API = service_of("api", "db_v2")
@@ -21,3 +24,11 @@ def test_a_failed_health_check_leaves_no_error() -> None:
     assert last_error([done], API.secret_ids) == NO_ERROR
     assert not last_error([done], frozenset({"id-db_v3"}))
     assert not last_error([task_of(API, "db_v2")], API.secret_ids)
+
+
+def test_kind_is_advised_only_where_it_is_not_set() -> None:
+    done = task_of(API, "db_v2", state="complete", desired_state="shutdown")
+    for kind in (None, *ServiceKind):
+        error = progress_of(replace(API, declared=kind), (done,), API.secret_ids).error
+        assert "exited with code 0" in error
+        assert ("`kind: " in error) == (kind is None)

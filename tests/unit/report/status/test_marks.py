@@ -60,5 +60,5 @@ def test_each_mark_names_operator_request_and_reason() -> None:
         f"Operator carol@desk: approve v2 ({AT}): fine",
         f"Operator dan@desk: apply file fields ({AT})",
         f"v2 on api set aside: it failed ({AT}): died",
-        f"Operator eve@desk: resume of v1, which services follow ({AT})",
+        f"Operator eve@desk: `resume` chose v1 for the services ({AT})",
     ]
