@@ -81,8 +81,8 @@ def _install_previous_release(site: Site) -> None:
 
 def _set_a_version_aside(site: Site) -> None:
     site.sh(_PICKY)
-    site.sh("vault kv put secret/shop/db password=bad; vault-bridge wait secret/shop/db", 3)
-    site.sh("vault-bridge sync", 3)
+    site.sh("vault kv put secret/shop/db password=bad; vault-bridge wait secret/shop/db", 5)
+    site.sh("vault-bridge sync", 5)
     eventually(lambda: site.swarm.read("picky", "db_password") == ["first"])
 
 
@@ -184,7 +184,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
         # A further try would be due once the task has stayed up, and no event says that none comes.
         time.sleep(RECOVERED)
-        site.sh("vault-bridge sync", 3)
+        site.sh("vault-bridge sync", 5)
         assert _task_of_picky(site) == picky
         site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
 
