@@ -141,3 +141,19 @@ def test_the_dry_run_tests_the_address_and_the_client(shop):
 
     shop.client = f"sh -c '{shop.client}'"
     assert "drops the arguments" in shop.script("setup", code=3)
+
+
+@pytest.mark.parametrize("shop", ["mariadb", "mongodb"], indirect=True)
+def test_a_role_of_release_0_5_0_serves_one_user(shop, vault, issue):
+    """The first run since that release names the wrong user."""
+    shop.set_up_by_release_0_5_0()
+    assert "without noting its user" in shop.script("setup", options="--user reporter")
+    role = vault.get(_ROLE)
+    refusal = shop.script("setup", code=3)
+    assert "another --name" in refusal
+    assert vault.get(_ROLE) == role
+
+    shop.sh(re.search(r"correct its note:\n((  .*\n)+)", refusal)[1])
+    shop.script("setup", code=3, options="--user reporter")
+    assert "without noting its user" not in shop.script("setup", "--dry-run")
+    shop.serve(issue()[0])

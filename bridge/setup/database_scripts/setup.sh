@@ -29,6 +29,24 @@ refuse_a_second_vault() {
     "Correct VAULT_ADDR or VAULT_NAMESPACE. If this is a copy, or that Vault is gone, add --new-address."
 }
 
+# Releases up to 0.5.0 did not record a role's user, and only PostgreSQL's catalog shows it. On the
+# other servers, the first run since then notes its own --user in the role's statements.
+refuse_a_second_user() {
+  adopted_for=$(printf '%s\n' "$creation" | sed -n "s/.*['\"]Adopted for \([^'\"]*\).*/\1/p")
+  [ "${adopted_for:-@user@}" != '@user@' ] || return 0
+  refuse "$mount/roles/$name belongs to the user $adopted_for, as an earlier run has noted." \
+    "Give @user@ a role of its own: print the script with another --name." \
+    "Only if that run had the wrong --user, correct its note:" \
+    "  role=\$(vault read -field=creation_statements $mount/roles/$name) && printf %s \"\$role\" |" \
+    "    sed '1s/^.//; \$s/.\$//; s/Adopted for $adopted_for/Adopted for @user@/' |" \
+    "    vault write $mount/roles/$name creation_statements=-"
+}
+
+warn_of_adoption() {
+  [ -n "$adopted_for" ] || echo "an earlier release made $mount/roles/$name without noting its user, so the script takes it for that of @user@" \
+    "=> if it was made for another user, leave its rights as they are, and give @user@ another --name"
+}
+
 # Vault stores a connection only after it has logged in with it.
 try_connection() {  # try_connection NAME USER FIELD...
   path=$mount/config/$1 account=$2
@@ -335,6 +353,7 @@ main() {
   # After a restore the present user may be missing, and the administrator may own everything.
   is_repair=false
   [ -z "$details$new_address" ] || is_repair=true
+  refuse_a_second_user
   check_plugin
   check_database
   "$is_repair" || refuse_a_second_vault

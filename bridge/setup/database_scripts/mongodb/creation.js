@@ -1,7 +1,8 @@
 // Prints the role's creation statement. "db" is the database in which a user is created, and which
-// it names when it logs in. Vault ignores "inPlaceOf" and "definition": a dump has no roles, so
-// this script brings @owner@ back from there.
+// it names when it logs in. Vault ignores "inPlaceOf", "note" and "definition". A dump has no roles,
+// so this script brings @owner@ back from its definition.
 const statement = stored ?? {db: "@database@", roles: [here("@owner@"), ...wanted.elsewhere], inPlaceOf: "@user@"};
+if (isAdopted) statement.note = "Adopted for @user@";
 const definition = {
   roles: group.roles.map(role => role.role).sort().map(here),
   privileges: group.privileges,

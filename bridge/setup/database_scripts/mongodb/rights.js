@@ -36,7 +36,7 @@ if (!present || !present.roles.length) {
   if (restrictionsOf(present).some(each => !kept.includes(each))) {
     gained.push("logins that the authenticationRestrictions of @user@ forbid");
   }
-  report(stored && !stored.inPlaceOf ? "wider" : "gained", gained, remedy);
+  report(isAdopted ? "wider" : "gained", gained, remedy);
 
   let canBeGranted = true;
   for (const role of present.roles) canBeGranted &&= isPassedWhole(role);

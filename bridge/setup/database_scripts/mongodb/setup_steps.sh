@@ -23,6 +23,7 @@ const say = (list, line) => print(`${list} ${line}`);
 @include moves.js@
 @include stays.js@
 @include former_login.js@
+if (isAdopted) say("adopted", "yes");
 STATEMENTS
 }
 findings() { sed -n "s/^$1 //p" "$work/findings"; }
@@ -98,6 +99,7 @@ list_moves() { findings moves; }
 list_stays() { findings stays; }
 
 list_warnings() {
+  [ -z "$(findings adopted)" ] || warn_of_adoption
   contains "$topology" directConnection=true && contains "$members" , || return 0
   echo "Vault reaches one member of $replica_set, and can create and revoke users only while that is the primary" \
     "=> let Vault reach all, print the script with --address $members, and run it with --new-address"

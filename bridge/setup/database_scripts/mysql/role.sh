@@ -39,6 +39,10 @@ can_replace_role() {
     -e "GRANT ALL ON $whole_database TO '{{name}}'@'%';" "$work/stored"
 }
 
+is_newly_adopted() {
+  [ -s "$work/stored" ] && [ -s "$work/of_user" ] && [ -z "$other_user" ] && ! grep -q "^DO 'Adopted for " "$work/stored"
+}
+
 # Writes the statements to the file creation, their rights to of_creation, and those that this run adds to added.
 plan_creation() {
   read_stored_statements
@@ -52,6 +56,7 @@ plan_creation() {
   else
     [ -z "$other_user" ] || [ ! -s "$work/seen" ] || find_added_rights
     {
+      if is_newly_adopted; then echo "DO 'Adopted for @user@';"; fi
       grep -qxF "$registration" "$work/stored" || printf '%s\n' "$registration"
       sed "s/^\(CREATE USER .*'{{password}}'\);/\1 PASSWORD EXPIRE NEVER;/" "$work/stored"
       apply statements added

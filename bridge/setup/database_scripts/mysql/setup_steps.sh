@@ -262,6 +262,7 @@ STATEMENTS
 }
 
 list_warnings() {
+  ! is_newly_adopted || warn_of_adoption
   list_logged_passwords
   if [ -n "$dry_run" ] && [ -s "$work/of_user" ]; then
     where of_creation 'is_privilege(right)' | apply beyond of_user - |
