@@ -47,7 +47,7 @@ def test_the_application_works_after_every_statement(shop):
     shop.execute(_AFTER_EACH_STATEMENT)
     shop.script("setup")
     assert shop.server.rows("select last_value > 15 from probes", database=DATABASE) == [(True,)]
-    assert f", to {DATABASE}_owner" not in shop.script("setup", "--dry-run")
+    assert "becomes the owner" not in shop.script("setup", "--dry-run")
 
 
 def test_the_printed_remedies_complete_the_move(shop, issue):

@@ -49,6 +49,7 @@ main() {
     fi
     step "drop Vault's account" drop_admin
     step "delete the role and the connection in $mount/" delete_from_vault
+    echo "Vault creates no more users with $mount/roles/$name. @static@ keeps its password and its rights." >&2
     return
   fi
 
@@ -57,7 +58,7 @@ main() {
   [ -z "$static_user" ] || [ "$*" = --new-password ] ||
     refuse "@static@ exists, and may be in use. To replace its password, add --new-password."
   make_password
-  step "create @static@" create_static_user
+  step "set up the user @static@, and print its password" create_static_user
   printf '%s\n' "$password"
   echo "Move the application to @static@. Then run the script with --remove-access." >&2
 }

@@ -25,8 +25,8 @@ check_plugin() {
 # A new password for the account would lock out the Vault that uses it.
 refuse_a_second_vault() {
   users=$(dynamic_users 2>/dev/null | grep '^v-') || return 0  # it fails where nothing is set up
-  refuse "The database has users of a Vault, but this one has no $mount/config/$name:" "$users" \
-    "Correct VAULT_ADDR or VAULT_NAMESPACE. If this is a copy, or that Vault is gone, add --new-address."
+  refuse "Some Vault has created these users, but the Vault that you are logged in to has no $mount/config/$name:" "$users" \
+    "Correct VAULT_ADDR or VAULT_NAMESPACE. If the database is a copy, or the other Vault is gone, add --new-address."
 }
 
 # Releases up to 0.5.0 did not record a role's user, and only PostgreSQL's catalog shows it. On the
@@ -77,7 +77,7 @@ name_a_probe() {
 server_answered() { grep -Eq "$refused_login|${unknown_user:-$refused_login}" "$work/error"; }
 report_rules() {
   ! grep -Eq "$refused_login" "$work/error" || return 0
-  print_if_any "WARNING: the server's rules refuse a new user. Unless they already let Vault's users in:" connection_advice
+  print_if_any "WARNING: the server's rules refused the test's user. If they do not let Vault's users in either:" connection_advice
 }
 test_address() {
   name_a_probe
@@ -192,7 +192,7 @@ prove_login() {
   [ -n "$limit" ] || refuse "$unproved_login" "$(sed '/^proof:/d' "$work/session")" \
     "$login cannot log in and read, neither at @address@ nor as the client connects."
   unproved_login=$limit
-  revoked='the user is gone or locked; no open session was tested'
+  revoked='it is gone or locked; no open session was tested'
 }
 
 # compare_rights starts each line with "gained", "lost", "unknown", or "wider" for a gained right
@@ -236,7 +236,7 @@ prove() {
   if session_said in || contains "$users" "$login"; then
     refuse "$login still logs in after its revocation." "$advice"
   fi
-  echo "  revoked: $revoked" >&2
+  echo "  $login is revoked: $revoked" >&2
 }
 
 # --- the report ---
@@ -279,7 +279,7 @@ report_users_without_lease() {
   [ -n "$strays" ] || return 0
   echo
   echo "WARNING: these users can log in, but seem to have no lease, so nothing will revoke them."
-  echo "Unless 'vault-bridge status @secret@' or another role has them, run in the database:"
+  echo "Unless 'vault-bridge status @secret@' lists them, or another role of Vault made them, run in the database:"
   for stray in $strays; do retirement_of "$stray" | sed 's/^/  /'; done
 }
 
@@ -300,20 +300,25 @@ print_if_any() {  # print_if_any TITLE COMMAND...
 }
 
 list_changes() {
-  echo "Vault logs in as @admin@ ($mount/config/$name), and creates a user for each credential ($mount/roles/$name)"
+  if [ "$present_admin" = '@admin@' ]; then
+    echo "Vault's account @admin@ gets a new password, which only Vault knows"
+  else
+    echo "Vault gets the account @admin@ in the database, and logs in with it ($mount/config/$name)"
+  fi
+  echo "for each credential, Vault creates a database user ($mount/roles/$name); these are \"Vault's users\" below"
   list_moves
 }
 
 report_on_the_server() {
   print_if_any "Take care:" list_warnings
-  print_if_any "The application's former login:" former_login
+  print_if_any "The login that Vault's users replace:" former_login
 }
 
 print_next_steps() {
   cat <<TEXT
 
 In bridge.yaml, set 'custody: {}' below 'vault', and add this below 'secrets'.
-The template needs the address at which the application reaches the database.
+If the application reaches the database at another address than Vault does, change it in the template.
 
   @secret@:
     database: {mount: "$mount", role: "$name"}
@@ -328,7 +333,7 @@ Next:
   vault-bridge policy --commands | sh
   vault-bridge deploy
   vault-bridge sync
-Name @secret@ in the application's stack file, and deploy that. Then, and after each restore:
+Name @secret@ in the application's stack file, and deploy that. Then rotate, as you also must after each restore:
   vault-bridge rotate @secret@ --wait=ended
 TEXT
 }
@@ -359,25 +364,25 @@ main() {
   "$is_repair" || refuse_a_second_vault
 
   if [ -n "$dry_run" ]; then
-    print_list "Would change:" list_changes
-    print_list "Would not pass from @user@ to Vault's users:" list_stays
+    print_list "With this setup:" list_changes
+    print_list "What @user@ has, but would not pass on to Vault's users:" list_stays
     report_on_the_server
     echo
     test_address
     echo "Not tested: the logins of @admin@ and of Vault's users, their rights, and a revocation."
-    echo "Nothing was changed."
+    echo "Nothing was changed. To apply this, run the script without --dry-run."
     return
   fi
   make_password
   step "create the accounts that Vault needs" create_accounts
-  step "connect Vault, and let it rotate its password" connect_vault
+  step "connect Vault, and give its account a password that only Vault knows" connect_vault
   step "give Vault's users the rights of @user@" grant_rights
   move_objects
   step "set up the role $mount/roles/$name" write_role
-  step "prove a credential and its revocation" prove
-  print_list "Does not pass from @user@ to Vault's users:" list_stays
+  step "test the role: take a credential, log in with it, and revoke it" prove
+  print_list "What @user@ has, but does not pass on to Vault's users:" list_stays
   print_if_any "Rights that @user@ has, and Vault's users lack:" rights lost
-  print_if_any "WARNING: Vault's users have more rights than @user@. They stay, since the application may use them:" \
+  print_if_any "WARNING: Vault's users have more rights than @user@. The script takes none away, since the application may use them:" \
     rights wider
   print_if_any "WARNING: no login by password over the network was proved, so the application may be refused:" \
     printf %s "$unproved_login"

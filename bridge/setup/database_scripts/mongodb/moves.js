@@ -8,5 +8,5 @@ if (group && (stored || !present)) {
   if (authenticationRestrictions?.length) say("moves", "they may log in only from where @user@ may");
 }
 for (const role of wanted.elsewhere) {
-  say("moves", `they get ${role.role} on ${role.db}, for which @admin@ may grant the roles of ${role.db}`);
+  say("moves", `Vault's users get ${role.role} on ${role.db}; for that, @admin@ may grant any role of ${role.db}`);
 }

@@ -26,7 +26,7 @@ if (!present || !present.roles.length) {
 } else {
   const dynamic = app.getUser(login, inFull);
   const remedy = `db.getSiblingDB("@database@").updateRole("@owner@", ${json(derive().definition)})` +
-    " // check the roles in the creation_statements too, and run this script again";
+    " // then run this script again. If a difference remains, it is in the creation_statements of Vault's role";
   const report = (verdict, lines, advice) =>
     lines.forEach((line, index) => print(`${verdict} ${line}${advice && index === lines.length - 1 ? ` => ${advice}` : ""}`));
 

@@ -24,7 +24,7 @@ unknown_user='is not loaded'  # MySQL picks any login method for an unknown user
 
 check_database() {
   copy_anew="to copy the rights of @user@ anew, run: vault write $mount/roles/$name creation_statements=''"
-  copy_anew="$copy_anew, then this script, and rotate"
+  copy_anew="$copy_anew (Vault then issues no user), at once this script, and then: vault-bridge rotate @secret@ --wait=ended"
   tools=$(ask "USE \`@database@\`; SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '@tools@'")
   if printf %s "$tools" | grep -qvxE 'retired|definers|sessions|issued|seen_rights'; then
     refuse "The database @tools@ belongs to somebody else: choose another --name."
@@ -131,7 +131,7 @@ grant_rights() {
   done | cat - "$work/of_creation" | apply passable of_client kept_roles - >"$work/needed"
   where needed 'reason == ""' | apply grantor | sql
 
-  describe '  new since the last run: ' <"$work/added" >&2
+  describe '  granted to @user@ since the last run, and now passed on: ' <"$work/added" >&2
   # The users at work get those too, and again the rights on routines that a migration has replaced.
   where of_creation 'target ~ /^(PROCEDURE|FUNCTION|PACKAGE)/' | grep -xFf "$work/passing" |
     cat - "$work/added" >"$work/due"
@@ -151,7 +151,7 @@ restore_definers() {
       apply statements | sed "s/{{name}}/$definer/" | sql
     [ "$definer" = '@user@' ] || ask "INSERT IGNORE INTO \`@tools@\`.retired VALUES ('$definer')"
   done <"$work/lost_definers"
-  echo "  If the restore had stopped at error 1449, load the dump again, and repeat this script." >&2
+  echo "  Only if you were loading a dump, and it stopped at error 1449: load it again, and repeat this script." >&2
 }
 
 move_objects() {
@@ -170,7 +170,7 @@ compare_rights() {
   cat "$work/seen" "$work/passing" |
     sed "s/['\\\\]/&&/g; s/.*/INSERT IGNORE INTO \`@tools@\`.seen_rights VALUES ('&');/" | sql
   if [ ! -s "$work/of_user" ]; then
-    echo "unknown @user@ was missing, so the role keeps its rights"
+    echo "unknown @user@ did not exist, so Vault's users keep the rights that they had"
     return
   fi
 
@@ -238,12 +238,12 @@ STATEMENTS
 
 list_moves() {
   if can_replace_role; then
-    describe "each of those users gets, like @user@: " <"$work/passing"
+    describe "Vault's users get, like @user@: " <"$work/passing"
   else
-    echo "the role keeps its rights"
-    describe "the role and its users get, like @user@: " <"$work/added"
+    echo "Vault's users keep the rights that they have now"
+    describe "Vault's users, also the existing ones, now get, like @user@: " <"$work/added"
   fi
-  echo "the database @tools@ holds the procedures with which Vault creates and revokes them"
+  echo "the database @tools@ holds the procedures with which Vault creates and revokes its users"
   [ -z "$password_policy" ] || echo "Vault uses the password policy $password_policy, since the server checks passwords"
   sed 's/.*/the missing account & is created and locked, since a view, trigger or routine runs as it/' "$work/lost_definers"
 }

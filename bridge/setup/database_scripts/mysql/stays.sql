@@ -1,5 +1,5 @@
 -- Lists what Vault's users do not get, as "what => remedy".
-SELECT CONCAT('the ', object, IF(is_missing, ' fails without', ' goes on running as'), ' its definer ', account, ' => ',
+SELECT CONCAT('the ', object, ', which ', IF(is_missing, 'fails without', 'goes on running as'), ' the account that defined it, ', account, ' => ',
   IF(is_missing,
     'run the script of the role that had this account, or define the object anew, or create the account with its rights',
     'never drop that account or its rights; retire it with ACCOUNT LOCK'))

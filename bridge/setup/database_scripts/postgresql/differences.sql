@@ -35,6 +35,6 @@ SELECT format('wider the objects and rights of %I, who is also in the group %I'
   ' => if it is another application, give each its own --name', rolname, :'group')
 FROM :other_members WHERE :'unlabelled';
 
-SELECT 'unknown on the tables that an earlier release has moved, since it granted all rights on them.'
+SELECT 'unknown an earlier release gave @owner@ all rights on the tables of @user@, and did not note the former ones.'
   ' If you had revoked one from @user@, repeat that, as in: REVOKE DELETE ON ledger FROM "@owner@";'
 WHERE :'unlabelled' AND NOT :'super';

@@ -186,10 +186,10 @@ list_moves() {
   fi
   case $way in
     act) echo "Vault's users join the group $group, and act as @user@, with its rights and settings; no table changes its owner" ;;
-    *) echo "Vault's users act as the group $group, with the settings of @user@, who joins it and keeps its access" ;;
+    *) echo "Vault's users act as the group $group, with the settings of @user@; @user@ is a member too, and keeps its access" ;;
   esac
   surveyed echo ":survey SELECT 'the group gets ' || what FROM differing WHERE is_copied ORDER BY 1;
-    :survey SELECT format('the owner of %s %s, to @owner@', type, identity) FROM moving ORDER BY turn, 1;"
+    :survey SELECT format('@owner@ becomes the owner of %s %s', type, identity) FROM moving ORDER BY turn, 1;"
 }
 list_stays() { [ -n "$is_new" ] || { surveyed stays_statements && surveyed hba_statements; }; }
 former_login() { [ -n "$is_new" ] || surveyed former_login_statements; }

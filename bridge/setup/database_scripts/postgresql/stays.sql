@@ -30,7 +30,7 @@
     format('ALTER TABLE %s FORCE ROW LEVEL SECURITY; -- if policies must limit the application', oid::regclass)
   FROM :tables WHERE relowner IN (:old, :owner) AND relrowsecurity AND NOT relforcerowsecurity
 
-  UNION SELECT format('the setting %s of @user@, which Vault may not make', key),
+  UNION SELECT format('the setting %s of @user@, which Vault may not set for its users', key),
     format('ALTER DATABASE "@database@" SET %s = ...; -- for all its users', key)
   FROM :settings WHERE setrole = :present AND setrole <> 0 AND key <> 'role'
     AND NOT (:'as_superuser' AND :SERVER_VERSION_NUM >= 150000)
