@@ -365,7 +365,7 @@ main() {
 
   if [ -n "$dry_run" ]; then
     print_list "With this setup:" list_changes
-    print_list "What @user@ has, but would not pass on to Vault's users:" list_stays
+    print_list "Rights and objects that would not pass to Vault's users:" list_stays
     report_on_the_server
     echo
     test_address
@@ -380,7 +380,7 @@ main() {
   move_objects
   step "set up the role $mount/roles/$name" write_role
   step "test the role: take a credential, log in with it, and revoke it" prove
-  print_list "What @user@ has, but does not pass on to Vault's users:" list_stays
+  print_list "Rights and objects that do not pass to Vault's users:" list_stays
   print_if_any "Rights that @user@ has, and Vault's users lack:" rights lost
   print_if_any "WARNING: Vault's users have more rights than @user@. The script takes none away, since the application may use them:" \
     rights wider

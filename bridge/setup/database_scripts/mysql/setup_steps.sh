@@ -24,7 +24,7 @@ unknown_user='is not loaded'  # MySQL picks any login method for an unknown user
 
 check_database() {
   copy_anew="to copy the rights of @user@ anew, run: vault write $mount/roles/$name creation_statements=''"
-  copy_anew="$copy_anew (Vault then issues no user), at once this script, and then: vault-bridge rotate @secret@ --wait=ended"
+  copy_anew="$copy_anew and then this script, since Vault issues no user in between. Afterwards: vault-bridge rotate @secret@ --wait=ended"
   tools=$(ask "USE \`@database@\`; SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '@tools@'")
   if printf %s "$tools" | grep -qvxE 'retired|definers|sessions|issued|seen_rights'; then
     refuse "The database @tools@ belongs to somebody else: choose another --name."

@@ -2,7 +2,7 @@
 SELECT CONCAT('the ', object, ', which ', IF(is_missing, 'fails without', 'goes on running as'), ' the account that defined it, ', account, ' => ',
   IF(is_missing,
     'run the script of the role that had this account, or define the object anew, or create the account with its rights',
-    'never drop that account or its rights; retire it with ACCOUNT LOCK'))
+    'never drop that account or its rights; once nobody logs in with it, ACCOUNT LOCK is safe'))
 FROM (SELECT definers.*, account NOT IN (SELECT CAST(CONCAT(User, '@', Host) AS BINARY) FROM mysql.user) AS is_missing FROM (
 @include definers.sql@
 ) AS definers) AS objects WHERE home = '@database@' AND (is_missing OR account NOT LIKE 'v-%') ORDER BY 1;
