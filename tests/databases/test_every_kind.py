@@ -101,9 +101,10 @@ def test_a_user_without_a_lease_is_named_with_its_remedy(shop, vault, issue):
         ("mariadb", f"CALL `{DATABASE}_vault`.retire('{{{{name}}}}')", "open session"),
         ("mysql", f"CALL `{DATABASE}_vault`.kill_sessions('{{{{name}}}}')", "still logs in"),
         ("mongodb", '{"db": "admin"}', "open session"),
+        ("postgresql", "SELECT pg_sleep(45)", "took longer"),
     ],
     indirect=["shop"],
-    ids=["postgresql", "mariadb", "mysql", "mongodb"],
+    ids=["postgresql", "mariadb", "mysql", "mongodb", "slow"],
 )
 def test_the_proof_fails_on_an_incomplete_revocation(shop, vault, revocation, finding):
     shop.script("setup")

@@ -227,6 +227,9 @@ prove() {
 
   vault lease revoke -sync "$proof_lease" >/dev/null
   proof_lease=''
+  ! session_said usable ||
+    refuse "The revocation of $login took longer than the test's session stays open (40 s), so it was not tested." \
+      "Check whether Vault or the database is overloaded."
   wait
   advice="Correct the revocation_statements of $mount/roles/$name: this script has working ones."
   ! session_said usable || refuse "The open session of $login outlived its revocation." "$advice"
