@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import ssl
 from contextlib import contextmanager
 
@@ -49,7 +50,13 @@ class MysqlShop(Shop):
         self._socket = str(folder / "socket")
         common = ["--no-defaults", "--user=root", f"--datadir={folder}/data", f"--tmpdir={folder}"]
         common += ["--skip-name-resolve", "--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"]
-        self.sh(self._initialize.format(" ".join(common)) + " >/dev/null")
+        empty = self.folder.parent / f"empty-{self.kind}"  # a copy is faster than a new one
+        if empty.exists():
+            shutil.copytree(empty, folder / "data")
+        else:
+            self.sh(self._initialize.format(" ".join(common)) + " >/dev/null")
+            # auto.cnf has the server's UUID, which a replica must not share.
+            shutil.copytree(folder / "data", empty, ignore=shutil.ignore_patterns("auto.cnf"))
         options = [f"--bind-address={HOST}", f"--port={self.port}", f"--socket={self._socket}"]
         options += [f"--ssl-cert={self.certificate}", f"--ssl-key={self.key}"]
         options += ["--require-secure-transport"]
