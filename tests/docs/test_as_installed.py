@@ -38,7 +38,7 @@ def task_ids(installed):
 
 def test_the_readme_and_a_leaked_value(installed):
     (installed.manager.home / "new.json").write_text('{"password": "third"}')
-    assert "v2 may be revoked" in installed.sh(leak_block("value: write"))
+    assert "v2 may be revoked" in installed.sh(f"({leak_block('value: write')}) < new.json")
     installed.sh("leaked=2\n" + leak_block("value: destroy"))
     assert installed.file("db_password") == "third"
     assert installed.vault.get("secret/metadata/shop/db")["versions"]["2"]["destroyed"]

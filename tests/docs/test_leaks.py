@@ -34,11 +34,9 @@ def test_no_command_of_the_page_is_left_out() -> None:
 
 def test_after_a_failed_write_nothing_is_awaited_or_destroyed(tmp_path) -> None:
     stubs = 'vault() { echo "$2" >> calls; false; }; vault-bridge() { echo "$1" >> calls; }'
-    (tmp_path / "new.json").touch()
     script = "\n".join((stubs, leak_block("value: write"), f"({leak_block('value: destroy')})"))
     bash(script, tmp_path, {}, 1)
     assert (tmp_path / "calls").read_text() == "patch\n"
-    assert (tmp_path / "new.json").exists()
 
 
 def test_an_ordinary_rotation_has_the_commands_that_are_tested_for_a_leak() -> None:
@@ -132,7 +130,7 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
 
     def write(user: str, password: str, code: int) -> str:
         (lab.folder / "new.json").write_text(json.dumps({"username": user, "password": password}))
-        return _run(lab, ("value: write",), path, code)
+        return _run(lab, ("value: write",), path | {" -)": " - < new.json)"}, code)
 
     output = write(valid[0], lab.canary(), 5)
     assert "Do not revoke" in output
@@ -145,7 +143,6 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
     assert [number for number in versions if versions[number]["destroyed"]] == ["1"]
     assert lab.swarm.read(lab.name("api"), "key") == [clients.new]
     assert clients.up_since("api")
-    assert not (lab.folder / "new.json").exists()
 
 
 # --- a dynamic role ------------------------------------------------------------------------------
