@@ -50,11 +50,12 @@ def test_from_set_up_to_uninstall(site, managers):
     site.uninstall()
 
 
-def _assert_only_the_image_is_warned_of(site):
-    """Without a registry, the shop's image has no digest."""
+def _assert_only_the_shortcuts_are_warned_of(site):
+    """The tests shorten the bake, and have no registry that could give the image a digest."""
     lines = site.sh("vault-bridge check").splitlines()
-    (problem,) = (line for line in lines if line.startswith(("warning", "error")))
-    assert "no digest pins the image of shop_api:" in problem
+    bake, image = (line for line in lines if line.startswith(("warning", "error")))
+    assert "its bake takes 1s" in bake
+    assert "no digest pins the image of shop_api:" in image
 
 
 @pytest.mark.acceptance
@@ -62,7 +63,7 @@ def test_later_changes(site):
     """Publish the page later, rotate the login, and roll back a stack whose tasks fail."""
     site = site(1)
     site.set_up()
-    _assert_only_the_image_is_warned_of(site)
+    _assert_only_the_shortcuts_are_warned_of(site)
 
     site.add(OWN, "Set it up")
     site.sh(script_of(OWN))
@@ -106,7 +107,7 @@ def test_set_up_with_vault_below_a_path_prefix(site):
     with site.reverse_proxy("/vault"):
         site.set_up()
         assert "db_password" in site.sh("vault-bridge list")
-        _assert_only_the_image_is_warned_of(site)
+        _assert_only_the_shortcuts_are_warned_of(site)
 
 
 @pytest.mark.acceptance
