@@ -110,7 +110,14 @@ former_login() { findings login; }
 connection_advice() {
   if grep -q certificate "$work/error"; then
     echo "Give the server's CA as --ca. --tls require encrypts without verifying."
-  elif contains "$topology" replicaSet; then
+    return
+  fi
+  # The driver retries a failed handshake until Vault gives up, which loses the cause.
+  if grep -q 'deadline exceeded' "$work/error"; then
+    echo "Vault also reports a timeout when TLS fails. A server without TLS needs --tls disable."
+    echo "For one with TLS, give its CA as --ca. --tls require encrypts without verifying."
+  fi
+  if contains "$topology" replicaSet; then
     echo "Vault must reach the members by the names that the replica set has for them: $members"
   fi
 }
