@@ -212,7 +212,7 @@ class _Switch:
     def _in_use(self, updated: set[str]) -> Hold | None:
         if not self._ids:
             return None
-        if self._swarm.blind or self._swarm.torn:
+        if self._swarm.may_miss_references:
             return self._hold("it waits for another read of the swarm", waits=not self._swarm.blind)
         hold = self._in_a_spec() or self._in_a_previous_spec(updated) or self._in_a_task()
         return hold or self._not_recorded()
