@@ -76,7 +76,7 @@ quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a min
 quick-tests: $(STAMP)
 	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow"
 
-test: needs-test ## Run that, the other unit tests, and each main feature once on real servers; about five minutes
+test: needs-test ## Run that, the other unit tests, and each main feature once on real servers; about eight minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
