@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from posixpath import basename, normpath
@@ -74,6 +74,7 @@ def check_swarm(
         view = look_at_swarm(swarm, desired.instance, now, rollout=desired.rollout)
         services = {raw["ID"]: raw for raw in swarm.services()}
         nodes = swarm.nodes()
+        on_host_network = _services_on_host_network(swarm.tasks())
         names = set(map(_image_name, services.values()))
         images = optional(lambda: {name: swarm.image(name) for name in names}, notes)
     except BridgeError as error:
@@ -99,10 +100,20 @@ def check_swarm(
     yield from check_waves(desired, view)
     yield from check_probes(resolved.desired, view.service_by_name)
     yield from _check_services(
-        _with_referrers(resolved.desired, view), view, services, images, nodes
+        _with_referrers(resolved.desired, view), view, services, images, nodes, on_host_network
     )
     yield from _check_hand_made(resolved.desired, view)
     yield from check_asked(desired, resolved.holds)
+
+
+def _services_on_host_network(tasks: Iterable[Json]) -> set[str]:
+    """Return the ids of the services on the network `host`. Only tasks have a network's name."""
+    service_ids = set()
+    for task in tasks:
+        for attachment in task.get("NetworksAttachments") or ():
+            if attachment["Network"]["Spec"].get("Name") == "host":
+                service_ids.add(task["ServiceID"])
+    return service_ids
 
 
 def _check_task_history(info: Json | None) -> Iterator[Finding]:
@@ -236,6 +247,7 @@ def _check_services(
     services: Mapping[str, Json],
     images: Mapping[str, Any] | None,
     nodes: Sequence[Json],
+    on_host_network: Collection[str],
 ) -> Iterator[Finding]:
     advised: set[str] = set()
     image_names: dict[str, str] = {}
@@ -259,7 +271,14 @@ def _check_services(
                 named = aliases.get(service.name, ())
                 is_worker = seems_a_worker(service, view)
                 yield from _check_spec(
-                    service, raw, images, nodes, timeout, aliases=named, is_worker=is_worker
+                    service,
+                    raw,
+                    images,
+                    nodes,
+                    timeout,
+                    aliases=named,
+                    is_worker=is_worker,
+                    on_host_network=service.id in on_host_network,
                 )
                 yield from check_bake(
                     service, raw, (images or {}).get(_image_name(raw)), desired.rollout
@@ -282,6 +301,7 @@ def _check_spec(
     *,
     aliases: Sequence[str],
     is_worker: bool,
+    on_host_network: bool,
 ) -> Iterator[Finding]:
     """Report a service's own settings that endanger its rollouts, or the swarm."""
     if FRAME in raw["Spec"]["TaskTemplate"]:
@@ -308,6 +328,7 @@ def _check_spec(
         aliases=aliases,
         is_worker=is_worker,
         has_room=not lack_of_room({**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes),
+        on_host_network=on_host_network,
     )
     for warning in warnings:
         yield Finding(Level.WARNING, service.name, warning)

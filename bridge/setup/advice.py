@@ -32,6 +32,7 @@ def advice(
     aliases: Sequence[str] = (),
     is_worker: bool = False,
     has_room: bool = True,
+    on_host_network: bool = False,
 ) -> Iterator[str]:
     """Yield each setting that may interrupt the service during a roll, with its remedy.
 
@@ -44,6 +45,7 @@ def advice(
         aliases: The aliases that its stack's file may name for it.
         is_worker: Whether its tasks exit with 0 by design.
         has_room: Whether a node could take a further task while the present ones run.
+        on_host_network: Whether its tasks use their node's own network, and so its ports.
     """
     spec = service["Spec"]
     update: Json = spec.get("UpdateConfig") or {}
@@ -55,7 +57,15 @@ def advice(
     # An UpdateConfig without Parallelism has 0, which means all tasks.
     parallelism = update.get("Parallelism", 0) if update else 1
     if tasks and not start_first and not 0 < parallelism < tasks:
-        downtime = _downtime_advice(spec, image, tasks, parallelism, aliases, has_room=has_room)
+        downtime = _downtime_advice(
+            spec,
+            image,
+            tasks,
+            parallelism,
+            aliases,
+            has_room=has_room,
+            on_host_network=on_host_network,
+        )
         yield f"not zero-downtime: {downtime}"
     if looked:
         yield from _health_advice(
@@ -88,6 +98,7 @@ def _downtime_advice(
     aliases: Sequence[str],
     *,
     has_room: bool,
+    on_host_network: bool,
 ) -> str:
     """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
     if tasks > 1:
@@ -108,6 +119,13 @@ def _downtime_advice(
         return (
             f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
             " one; choose the time with `rollout.windows`, or add a node and check again"
+        )
+    if on_host_network:
+        # Swarm does not know the ports of such a task, so it would start a second one beside it.
+        return (
+            f"{why}, and on the host's network two tasks of a node cannot listen on one port;"
+            " choose the time with `rollout.windows`, or, as a replicated service with a spare"
+            " node, give it `max_replicas_per_node: 1` and `update_config: {order: start-first}`"
         )
     replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
     return f"{why}; give it {replica}`update_config: {{order: start-first}}`"

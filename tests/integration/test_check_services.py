@@ -155,3 +155,15 @@ def test_no_second_task_is_advised_that_no_node_could_take(lab):
     assert "host-mode port" in warning
     assert "start-first" not in warning
     assert "second replica" not in warning
+
+
+def test_on_the_hosts_network_a_second_task_is_advised_only_on_another_node(lab):
+    lab.service("host", replicas=1, update=STOP_FIRST, networks=["host"])
+    lab.service("own", replicas=1, update=STOP_FIRST)
+    lab.secret("db", {"host": {}, "own": {}})
+    lab.rotate("db")
+    warnings = _warnings(lab)
+    assert "host's network" in warnings["host"]
+    assert "`max_replicas_per_node: 1`" in warnings["host"]
+    assert "give it a second replica" not in warnings["host"]
+    assert "give it a second replica" in warnings["own"]
