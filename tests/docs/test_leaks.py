@@ -9,6 +9,7 @@ import json
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -183,6 +184,35 @@ def test_a_leaked_credential_whose_successor_fails(lab: Lab, make: Make) -> None
     assert f"`vault-bridge rotate {name} --revoke-first`" in output
     lab.cli("rotate", name, "--revoke-first")
     eventually(lambda: not leased.can_login(leaked))
+
+
+@pytest.mark.acceptance
+def test_a_leaked_credential_to_which_an_operator_rolls_back(lab: Lab, make: Make) -> None:
+    """Nothing has failed, yet the command must not report the revocation as done."""
+    leased = make()
+    leased.first()
+    leased.load(replicas=1, pause=1.0)
+    bridge = _started(leased)
+    leaked = leased.credential()
+    name = lab.name("db")
+    # With the tests' short bake, the leaked credential would be revoked before the rollback.
+    bridge.kill()
+    lab.settings(rollout={"bake": "30s"})
+    lab.start()
+
+    with ThreadPoolExecutor() as pool:
+        rotation = pool.submit(_run, lab, ("dynamic: now",), {"shop_dsn": name}, 3)
+        eventually(lambda: leased.refers_to() == 2)
+        lab.cli("rollback", name)
+        output = rotation.result()
+    assert f"{name} v1 is not revoked" in output
+    assert leased.refers_to() == 1
+    assert leased.can_login(leaked)
+
+    assert f"`vault-bridge rotate {name} --revoke-first`" in output
+    lab.cli("rotate", name, "--revoke-first", "--wait=ended")
+    assert not leased.can_login(leaked)
+    assert leased.can_login(leased.credential())
 
 
 def test_a_dynamic_role_at_once(lab: Lab, make: Make) -> None:

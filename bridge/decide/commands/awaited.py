@@ -142,7 +142,7 @@ def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
 
 
 def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | None:
-    """Return the former or failed credentials that are not revoked yet; None if all are.
+    """Return the former credentials that are not revoked yet; None if all are.
 
     They are revoked once the newest is good, or all of its services are scaled to 0.
 
@@ -153,21 +153,19 @@ def unended(versions: Iterable[SecretVersion], swarm: SwarmView) -> Awaited | No
     settled = _newest_settled((version for version, lease in leases if not lease.over), swarm)
     if settled is None:
         return _single("all services to stay up on the new credential") if leases else None
-    alive = [version for version, lease in leases if not lease.ended and version.id != settled.id]
-    numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
+    # After a rollback, a newer one is not awaited: it may stay valid for `resume`, and the operator
+    # must hear at once that the older one is kept (``unreplaced``).
+    alive = [v for v, lease in leases if not lease.ended and v.order < settled.order]
     if not alive:
         return None
+    numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
     refusal = swarm.refusals.get(settled.secret)
-    text = f"the revocation of the former credential ({numbers})"
-    if settled.order < alive[0].order:
-        # The new one has failed or was rolled back, and the one that may have leaked is kept.
-        text = f"the revocation of {numbers}; services are back on v{settled.identity.version}"
-        text += ", which stays valid"
-    return _single(text).held_up_by(refusal.message if refusal else "")
+    revocation = _single(f"the revocation of the former credential ({numbers})")
+    return revocation.held_up_by(refusal.message if refusal else "")
 
 
 def unreplaced(condition: Condition) -> list[int]:
-    """Return the generations that a finished rotation has left valid, since its new one is gone."""
+    """Return the generations that a finished rotation has left valid, since services went back."""
     newest = condition.vault_version or 0
     return [lease.version for lease in condition.leases if lease.version < newest]
 
@@ -175,6 +173,8 @@ def unreplaced(condition: Condition) -> list[int]:
 def _newest_settled(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:
     """Return the newest credential that is good; None while a newer one may still become so."""
     for version in valid:
+        if version.quarantined and version.id not in swarm.used_ids:
+            continue  # services have left it, even if it was good
         if version.good or swarm.is_at_rest(version.id):
             return version
         if not version.quarantined:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from bridge.decide.commands.awaited import awaited, maybe_due, unended, unreplaced
 from bridge.model.cycle.plan import Plan
-from bridge.model.stored.marks import RollRecord
+from bridge.model.stored.marks import By, Quarantine, RollRecord, aside_label
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import ENDED, GOOD, RETIRING
 from tests.support.builders import (
+    BORN,
     desired_of,
     document,
     generation_secret,
@@ -61,12 +64,27 @@ def test_unproven_generation_is_awaited_before_any_revocation() -> None:
     assert waiting.text == "all services to stay up on the new credential"
 
 
-def test_a_failed_generation_is_not_called_the_former_one() -> None:
-    failed = generation_secret(2, good=False, labels={RETIRING: "t"})
-    view = leased_world([generation_secret(1), failed], [service_of("api", "db_v1")]).swarm
+@pytest.mark.parametrize("by", [By.FAILURE, By.SUSPECT, By.SERVICE, By.OPERATOR])
+@pytest.mark.parametrize("was_good", [False, True])
+@pytest.mark.parametrize("retiring", [{}, {RETIRING: "t"}])
+def test_after_a_rollback_the_kept_credential_is_reported_at_once(by, was_good, retiring) -> None:
+    """The revocation of the newer one is not awaited: an operator's rollback keeps it valid."""
+    labels = {aside_label(): Quarantine(by, BORN, "why").write(), **retiring}
+    secrets = [generation_secret(1), generation_secret(2, good=was_good, labels=labels)]
+    world = leased_world(secrets, [service_of("api", "db_v1")])
+    assert unended(world.swarm.mirrors_of("default", "db"), world.swarm) is None
+    (condition,) = plan_of(desired_of(secrets=[leased("api")]), world).conditions
+    assert unreplaced(condition) == [1]
+
+
+def test_each_older_credential_is_awaited_even_one_that_failed() -> None:
+    labels = {aside_label(): Quarantine(By.FAILURE, BORN, "why").write()}
+    failed = generation_secret(2, good=False, labels=labels)
+    secrets = [generation_secret(1), failed, generation_secret(3)]
+    view = leased_world(secrets, [service_of("api", "db_v3")]).swarm
     waiting = unended(view.mirrors_of("default", "db"), view)
     assert waiting
-    assert waiting.text == "the revocation of v2; services are back on v1, which stays valid"
+    assert "(v1, v2)" in waiting.text
 
 
 def test_a_credential_is_unreplaced_if_it_outlives_its_successor() -> None:
