@@ -28,17 +28,17 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests test main-tests test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
-	printf '  %-16s' $$target; sed -n "s/^$$target:.*\#\# //p" Makefile; done
+	printf '  %-18s' $$target; sed -n "s/^$$target:.*\#\# //p" Makefile; done
 
 help:
 	@$(call group,Every day,quick test docs)
 	@$(call group,Try the bridge,demo demo-in-docker playground)
 	@$(call group,One check at a time,lint types types-macos contracts unit house)
-	@$(call group,Further tests of each commit,test-models test-servers test-delivery test-guard test-vault test-python)
+	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault test-python)
 	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models acceptance chaos bench)
 	@$(call group,Build and release,image release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
@@ -74,15 +74,18 @@ quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a min
 	@$(MAKE) --no-print-directory --jobs=3 types quick-tests lint contracts
 
 quick-tests: $(STAMP)
-	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow"
+	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow and not simulation"
 
-test: needs-test ## Run that, the other unit tests, and each main feature once on real servers; about eight minutes
+test: needs-test ## Run that, the slower unit tests, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
 main-tests: needs-test collected
 	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model \
-		-m "main_feature or ($(SHORT) and not servers)"
+		-m "main_feature or ($(SHORT) and not servers$(if $(COVERAGE),, and not simulation))"
+
+test-simulations: $(STAMP) ## Run the unit tests of many whole cycles, which `make test` includes only with COVERAGE=yes
+	$(PYTEST) -n auto tests/unit -m "$(SHORT) and simulation"
 
 test-servers: needs-clocks ## Run the other tests of the bridge and its commands on real servers
 	$(PYTEST) --ignore tests/unit --ignore tests/model -m "$(SHORT) and servers and not main_feature"

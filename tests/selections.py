@@ -1,4 +1,4 @@
-"""The marks that divide the tests among `make quick`, `make test` and `make test-servers`.
+"""The marks that divide the tests among `make quick`, `make test` and the further targets.
 
 Each target takes the tests with a mark, and the next takes those without it. So a new test runs
 without an entry here.
@@ -37,26 +37,39 @@ MAIN_FEATURES = {
 }
 """One test of each main feature, by its file in ``tests/integration``."""
 
-SLOW_UNIT_TESTS = frozenset(
+SIMULATIONS = frozenset(
     (
-        # Each test runs dozens or hundreds of whole cycles on servers in memory.
-        "decide/reuse/test_planner.py",
-        "decide/rollout/test_chosen.py",
-        "decide/rollout/test_recovery.py",
-        "decide/rollout/test_failed_release.py",
-        "decide/rollout/test_paging.py",
-        "decide/rollout/test_repairs.py",
-        "decide/services/test_health_stops.py",
         "decide/aliases/test_adopted_alias.py",
         "decide/aliases/test_aliases.py",
-        "decide/test_clean_up.py",
+        "decide/credentials/test_left_users.py",
+        "decide/credentials/test_unrevoked.py",
+        "decide/inputs/test_written_together.py",
+        "decide/reuse/test_planner.py",
+        "decide/rollout/test_chosen.py",
+        "decide/rollout/test_failed_release.py",
         "decide/rollout/test_first_tasks.py",
+        "decide/rollout/test_paging.py",
+        "decide/rollout/test_recovery.py",
+        "decide/rollout/test_repairs.py",
+        "decide/rollout/test_together.py",
+        "decide/services/test_health_stops.py",
+        "decide/test_clean_up.py",
         "decide/test_several_files.py",
         "decide/test_untried_files.py",
-        "decide/inputs/test_written_together.py",
         "decide/versions/test_content_age.py",
+        "decide/versions/test_damaged.py",
         "operate/test_from_vault.py",
+        "operate/test_rollback_target.py",
         "report/test_reused_projection.py",
+    )
+)
+"""The files in ``tests/unit`` whose tests run dozens or hundreds of whole cycles in memory.
+
+They would double the time of `make test`, so it leaves them to `make test-simulations`.
+"""
+
+SLOW_UNIT_TESTS = frozenset(
+    (
         # Counting bytecode instructions makes the code several times slower.
         "config/test_reading_growth.py",
         "test_growth.py",
@@ -71,10 +84,12 @@ SLOW_UNIT_TESTS = frozenset(
 
 
 def marks_of(test: pytest.Function) -> Iterator[str]:
-    """Yield those of the marks ``servers``, ``main_feature`` and ``slow`` that a test gets."""
+    """Yield a test's marks: ``servers``, ``main_feature``, ``simulation`` or ``slow``."""
     path = test.nodeid.partition("::")[0].removeprefix("tests/")
     folder, _, file = path.partition("/")
     if folder == "unit":
+        if file in SIMULATIONS:
+            yield "simulation"
         if file in SLOW_UNIT_TESTS:
             yield "slow"
         return

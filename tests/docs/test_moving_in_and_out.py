@@ -151,7 +151,12 @@ def test_no_request_fails(site):
     owners = "select relowner::regrole::text from pg_class where relnamespace = %s::regnamespace"
     assert set(site.postgres.rows(owners, "public", database="shop")) == {("shop_owner",)}
     # The pool would hide a refused login from the requests, by trying again.
-    refusals = r".*(?:authentication failed|not permitted to log in|permission denied).*"
-    (refusal,) = re.findall(refusals, log.read_text()[log_start:])
-    assert proof_user in refusal  # the script tries the credential that it has revoked
+    refusal = r".*(?:authentication failed|not permitted to log in|permission denied).*"
+    refusals = re.findall(refusal, log.read_text()[log_start:])
+    # Only the script is refused: the dry run's unknown user, and in the proof a wrong password
+    # and the credential that it has revoked.
+    assert len(refusals) == 3, refusals
+    assert 'user "probe-' in refusals[0]
+    assert proof_user in refusals[1]
+    assert proof_user in refusals[2]
     print(f"{len(site.answers())} requests")

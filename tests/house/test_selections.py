@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.house.source import ROOT
-from tests.selections import MAIN_FEATURES, SLOW_UNIT_TESTS
+from tests.selections import MAIN_FEATURES, SIMULATIONS, SLOW_UNIT_TESTS
 
 
 def test_the_test_of_each_main_feature_exists() -> None:
@@ -12,4 +12,5 @@ def test_the_test_of_each_main_feature_exists() -> None:
 
 
 def test_each_slow_file_exists() -> None:
-    assert [file for file in SLOW_UNIT_TESTS if not (ROOT / "tests/unit" / file).exists()] == []
+    listed = SIMULATIONS | SLOW_UNIT_TESTS
+    assert [file for file in listed if not (ROOT / "tests/unit" / file).exists()] == []
