@@ -240,7 +240,7 @@ def test_a_scaled_up_service_recovers_from_a_rollback_to_a_revoked_value(
 
     bridge = lab.start()
     _scale(lab, replicas)
-    _assert_recovers(lab, bridge, accepted, replicas)
+    _assert_recovers(lab, bridge, accepted, replicas, start_first=start_first)
 
 
 @pytest.mark.acceptance
@@ -291,15 +291,16 @@ def _create_client(lab, accepted, secret, action, *, runs=True, start_first=Fals
     )
 
 
-def _assert_recovers(lab, bridge, accepted, replicas=1):
+def _assert_recovers(lab, bridge, accepted, replicas=1, *, start_first=False):
     """Let the database start once the service was rolled back."""
     former = {"pw": lab.name("pw_v1")}
     eventually(lambda: lab.swarm.references(lab.name("api")) == former, 90)
     accepted.write_text("present")
-    if replicas == 1:
+    if replicas == 1 and not start_first:
         bridge.wait_for("unused", 300)
     else:
-        # The rollback may not reach the slot that crashed, so Swarm goes on remembering the crash.
+        # The rollback may not reach the slot that crashed, or with `start-first` leave its newest
+        # task running. Swarm then goes on remembering the crash.
         bridge.wait_for("good", 300)
         bridge.wait_for("unused", LATELY + 30)
     assert lab.status(code=None)["pw"]["unused"] == [1]
