@@ -101,10 +101,16 @@ class SimulatedBridge:
                 raise RuntimeError("a rotation is not over")
             if count:
                 self._version = self._vault.write(PATH.path, f"v{self._version}")
-                versions = self._vault.documents[PATH.path]["versions"]
-                versions.pop(str(self._version - KEPT), None)
+                self._drop_oldest_version()
                 self._clock.now += A_DAY  # so that time-limited memories expire
                 count -= 1
+
+    def _drop_oldest_version(self) -> None:
+        oldest = self._version - KEPT
+        self._vault.documents[PATH.path]["versions"].pop(str(oldest), None)
+        # Python builds a new dict from a freed one's memory, which `tracemalloc` still counts
+        # for the first owner. So a value that the fake kept would count as the bridge's.
+        self._vault.values.pop((PATH.path, oldest), None)
 
     def _cycle(self) -> bool:
         """Run a cycle and advance the clock a second; return whether the bridge is at rest."""
