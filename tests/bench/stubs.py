@@ -16,7 +16,8 @@ from typing import Any, cast
 from urllib.parse import parse_qs, urlsplit
 
 from bridge.model.content.payload import Concealed
-from bridge.model.versions.labels import GOOD, labels_of
+from bridge.model.versions.labels import GOOD, INSTANCE, labels_of
+from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.store import Clock, Json
@@ -154,6 +155,8 @@ class EngineStub(_Stub):
 
     def __init__(self, path: Path, count: int, services: int, *, flat: bool = False) -> None:
         self.swarm = FakeSwarm(Clock())
+        # Without the state config, the bridge would hold every secret.
+        self.swarm.create_config(state_config_name("default"), b"", {INSTANCE: "default"})
         references: list[list[Json]] = [[] for _ in range(services)]
         for number in range(count):
             name = name_of(number)
