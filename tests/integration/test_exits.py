@@ -16,16 +16,15 @@ WORKER = 'trap "exit 0" TERM; grep -q hasty /run/secrets/key && exit 0; sleep 8 
 SERVER = 'trap "exit 0" TERM; grep -q poison /run/secrets/key && exit 3; sleep 9999 & wait'
 
 
-def on_the_first_version(lab, script, delay=3, action="continue"):
+def on_the_first_version(lab, script, delay=3, action="continue", **container):
     """Create a service on v1 that Swarm restarts after a delay, and never rolls back by itself."""
     lab.secret("key", {})
     lab.rotate("key")
     lab.sync()
     secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": action}
     command, is_timer = ["sh", "-c", script], delay > 60
-    lab.service(
-        "api", runs=not is_timer, replicas=1, command=command, secrets=secrets, update=update
-    )
+    fields = {"command": command, "secrets": secrets, "update": update, **container}
+    lab.service("api", runs=not is_timer, replicas=1, **fields)
     policy = {"Condition": "any", "Delay": delay * 10**9}
     lab.swarm.update_service(
         lab.name("api"), lambda spec: spec["TaskTemplate"].update(RestartPolicy=policy)
@@ -74,6 +73,28 @@ def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab
 
     lab.vault.write(lab.mount, "key", password="poison")
     wait(lab, code=Exit.ROLL_FAILED)
+
+
+def test_a_timer_works_again_by_the_task_that_waited_through_a_failed_update(lab):
+    """The health check keeps the bad task from running, so ``start-first`` stops no other."""
+    run = "until [ -e /dev/shm/checked ]; do sleep 0.2; done; sleep 3"
+    timer = f"grep -q poison /run/secrets/key && exit 3; {run}"
+    probe = "! grep -q poison /run/secrets/key && : >/dev/shm/checked"
+    check = {"Test": ["CMD-SHELL", probe], "Interval": 10**9}
+    on_the_first_version(lab, timer, delay=3600, action="pause", Healthcheck=check)
+    eventually(lambda: exits(lab))
+    kind = {lab.name("api"): {"kind": "worker"}}
+    lab.settings(rollout={"bake": "3s", "timeout": "1h", "services": kind})
+    enable(lab, lab.mount)
+    lab.rotate("key")
+    lab.start().wait_for("good", docker_secret=lab.name("key_v2"))
+    wait(lab, "--instance", lab.name("bridge"), "--until", "unused")
+    (waiting,) = (task["ID"] for task in tasks(lab) if task["DesiredState"] == "ready")
+
+    lab.vault.write(lab.mount, "key", password="poison")
+    wait(lab, code=Exit.ROLL_FAILED)
+    states = {task["ID"]: task["Status"]["State"] for task in tasks(lab)}
+    assert states[waiting] == "complete"
 
 
 def test_check_warns_of_a_timer_that_swarm_would_roll_back(lab):

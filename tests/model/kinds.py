@@ -89,7 +89,14 @@ class Exiting(Promises):
         self.b_has_exited = False
 
     def a_becomes(
-        self, form: str, count: int, action: str, *, scales: bool, declared: bool
+        self,
+        form: str,
+        count: int,
+        action: str,
+        *,
+        scales: bool,
+        declared: bool,
+        order: str = "stop-first",
     ) -> None:
         """Deploy ``a`` in a form, and let its first run end.
 
@@ -101,13 +108,13 @@ class Exiting(Promises):
         rules = (ServiceRule("a", self.form.kind),) if declared else ()
         rollout = replace(self.desired.rollout, scales_finished_jobs=scales, services=rules)
         self.desired = replace(self.desired, rollout=rollout)
-        self._deploy_a(action)
+        self._deploy_a(action, order)
         if self.form.starter != "deploy":
             self.a_is_due()
         self.seconds_pass(max(self.form.run, *self.form.first_runs, 0) + 3)
 
-    def _deploy_a(self, action: str) -> None:
-        """Replace the server ``a``. The new one has Swarm's default update configuration."""
+    def _deploy_a(self, action: str, order: str) -> None:
+        """Replace the server ``a``. The new one has Swarm's default ``Monitor``."""
         secrets = self.first_references()
         self.swarm.remove_service(self.ids["a"])
         self.swarm.workers["a"] = self.form.run
@@ -120,7 +127,7 @@ class Exiting(Promises):
             restart=self.form.restart_policy,
             job=self.form.is_replicated_job,
             labels=self.form.labels,
-            Order="stop-first",
+            Order=order,
             Monitor=5 * _NANO,
         )
 
@@ -288,6 +295,7 @@ class Kinds(Exiting, Model):
         scales=[True, True, False],
         declared=EITHER,
         action=["pause", "continue"],
+        order=["stop-first", "start-first"],
         replicas=tuples(range(1, 3), 3),
         **{key: Machine.begin.choices[key] for key in ("in_flight", "everybody", "lags", "waves")},
     )
@@ -298,13 +306,14 @@ class Kinds(Exiting, Model):
         declared: bool = False,
         action: str = "pause",
         replicas: tuple[int, int, int] = (1, 2, 1),
+        order: str = "stop-first",
         **settings: object,
     ) -> None:
         """Begin at rest, after ``a`` has ended its first run."""
         settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1} | settings
         super().begin(("rollback",) * 3, replicas, **settings)
         self.cycles_come_to_rest()
-        self.a_becomes(form, replicas[0], action, scales=scales, declared=declared)
+        self.a_becomes(form, replicas[0], action, scales=scales, declared=declared, order=order)
 
     # --- steps -----------------------------------------------------------------------------------
 

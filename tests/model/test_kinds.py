@@ -6,12 +6,14 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import By
 from tests.model.exits import at_rest, succeeds_within
 from tests.model.kinds import FORMS, JOBS, WORKERS, KindDeploys, Kinds, LeasedKinds
 from tests.model.promises import ids
 from tests.model.runs import EITHER, in_batches, run, run_batch
-from tests.support.fakes import FLAWED, POISON
+from tests.support.fakes import DUD, FLAWED, POISON
 from tests.support.fakes.store import count_of
 
 MODELS = [Kinds, KindDeploys]
@@ -82,6 +84,19 @@ def test_good_versions_stay_on_timers_and_workers_and_a_bad_one_does_not(form, d
     model.rotate("db", POISON)
     assert not succeeds_within(model, 40)
     assert not model.crashes("a")
+
+
+@pytest.mark.parametrize("form", WORKERS)
+def test_a_worker_is_healthy_after_its_rollback(form):
+    """With ``start-first``, a task that never runs leaves the former one to do the next run."""
+    model = with_a(form, order="start-first", waves=(("[ac]",), ("b",)))
+    model.rotate("db", "good")
+    assert succeeds_within(model, 60), model.plan.conditions
+    model.rotate("db", DUD)
+    model.seconds_pass(90)
+    assert model.plan.rollouts["a"].phase == Phase.IDLE
+    assert [mark.by for mark in quarantines(model)] == [By.FAILURE]
+    assert not model.plan.rollouts["a"].unhealthy
 
 
 @pytest.mark.parametrize("limit", [1, 2])

@@ -95,7 +95,8 @@ def runs_of(service: Service, context: Context) -> Runs:
     expected = 0.0 if _has_timer_delay(service) else usual
     regular: set[str] = set()
     resting: dict[str, float] = {}
-    for slot, runs in zip(history.slots, runs_by_slot, strict=True):
+    slots = [slot.without_outlived_updates() for slot in history.slots]
+    for slot, runs in zip(slots, runs_by_slot, strict=True):
         regular.update(_regular_exits(slot, runs, expected))
         resting |= _resting(service, slot, regular, context.now)
 

@@ -29,7 +29,7 @@ def with_ends_dated(tasks: Sequence[Task]) -> list[Task]:
                 continue
             later = slot[position + 1 :]
             # A task may outlive those of a `start-first` update that failed beside it.
-            restarts = (other for other in later if other.secret_ids == task.secret_ids)
+            restarts = (other for other in later if other.has_spec_of(task))
             successor = next(restarts, later[0])
             if task.created < successor.created < task.seen:
                 dated[task.id] = replace(task, seen=successor.created)

@@ -391,6 +391,10 @@ class Task:
         """The position that a replacement inherits: the slot, or the node for a global service."""
         return self.slot, "" if self.slot else self.node
 
+    def has_spec_of(self, other: Task) -> bool:
+        """Return whether two tasks have the same secrets and the same release."""
+        return self.secret_ids == other.secret_ids and self.release == other.release
+
     @property
     def live(self) -> bool:
         """Whether the task has not finished, so that it holds its secrets or will."""

@@ -7,7 +7,7 @@ is evidence against a version, but any failure is a reason not to report success
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from itertools import pairwise
@@ -169,16 +169,43 @@ class Slot:
         """Return when the latest task that lacks any of some secrets was created; 0 without one."""
         return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
 
+    def without_outlived_updates(self) -> Slot:
+        """Return the slot without the tasks of updates that came and went during a run.
+
+        With ``start-first``, a task that fails before it runs leaves the old one alone. After the
+        rollback that one runs to its end, or only begins if it was waiting for its restart delay.
+        """
+        outlived: set[str] = set()
+        for position, task in enumerate(self.tasks):
+            if task.exited_with_0:
+                outlived.update(other.id for other in _outlived(task, self.tasks[position + 1 :]))
+        if not outlived:
+            return self
+        kept = [i for i, task in enumerate(self.tasks) if task.id not in outlived]
+        return Slot(tuple(self.tasks[i] for i in kept), tuple(self.outcomes[i] for i in kept))
+
     def runs(self, restart_delay: float) -> list[Run]:
         """Return the runs, oldest first, without those on nodes that are down."""
         if EXITS.isdisjoint(self.outcomes):
             return []
-        tasks = [task for task in self.tasks if not task.lost]
+        tasks = [task for task in self.without_outlived_updates().tasks if not task.lost]
         runs = []
         for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
             if task.exited_with_0 and task.created:
                 runs.append(_run_of(task, before, after, restart_delay))
         return runs
+
+
+def _outlived(task: Task, later: Sequence[Task]) -> Sequence[Task]:
+    """Return the tasks between a run and its restart; none if any is a run too, or came later."""
+    # A node's clock may be ahead, and a node that reconnects rewrites its ended tasks.
+    exited_at = min(task.seen, task.written)
+    for position, other in enumerate(later):
+        if other.has_spec_of(task):
+            return later[:position]
+        if other.created >= exited_at or other.exited_with_0:
+            break
+    return ()
 
 
 def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> Run:

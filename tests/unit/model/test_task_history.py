@@ -144,9 +144,10 @@ def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
     assert [run.seconds for run in runs] == [1.0]
 
 
-def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash():
+@pytest.mark.parametrize("spec", [{"secret_ids": frozenset({"id-db_v3"})}, {"release": "new"}])
+def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash(spec):
     old = ended(10, **CRASH, created=NOW - 3600)
-    beside = replace(ended(1800, **CRASH), secret_ids=frozenset({"id-db_v3"}))
+    beside = replace(ended(1800, **CRASH), **spec)
     assert with_ends_dated([old, beside, running(9)])[0].seen == NOW - 10
 
 

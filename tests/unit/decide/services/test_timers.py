@@ -7,11 +7,12 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.services.workers import longest_run, usual_run
+from bridge.decide.services.workers import longest_run, runs_of, usual_run
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
+from bridge.model.swarm.ended_tasks import with_ends_dated
 from bridge.model.swarm.service import UpdateState
 from tests.support.builders import NOW, actions_of, after, plan_of, reference, task_of
 from tests.unit.decide.services.worker_scenes import (
@@ -94,6 +95,37 @@ def test_exits_on_a_failing_version_make_no_server_a_worker():
 
 def test_a_timer_bakes_on_one_run_that_nobody_saw():
     assert condition(rolling(ran_once(), 2.0, TIMER)).reason == Reason.BAKING
+
+
+def with_a_failed_update(ago, **spec):
+    """Return the slot of a timer that ran until 100 s ago, and a crashed task of another spec."""
+    at = NOW - ago
+    crash = {"state": "failed", "desired_state": "shutdown", "seen": at, "written": at}
+    failed = task_of(API, "db_v2", number=3, slot=1, created=at - 1, **crash)
+    exited, waiting = ran_once(seconds=60)
+    return [exited, replace(failed, **spec), replace(waiting, created=max(waiting.created, at))]
+
+
+OTHER_SPECS = [{"secret_ids": frozenset({"id-db_v3"})}, {"release": "another image"}]
+
+
+@pytest.mark.parametrize("spec", OTHER_SPECS)
+def test_a_run_that_outlives_a_failed_update_is_regular_and_counts_in_full(spec):
+    tasks = with_ends_dated(with_a_failed_update(130, **spec))
+    assert condition(world(tasks, None, TIMER)).state == State.SYNCED
+    assert measured(TIMER, tasks) == 60.0
+
+
+@pytest.mark.parametrize("spec", [*OTHER_SPECS, {}])
+@pytest.mark.parametrize("misdated", [{}, {"seen": NOW}, {"written": NOW}])
+def test_a_run_before_a_failed_update_shows_nothing_about_the_time_after_it(spec, misdated):
+    """A node's clock may be ahead, and a node that reconnects writes its ended tasks again."""
+    exited, *later = with_a_failed_update(50, **spec)
+    tasks = with_ends_dated([replace(exited, **misdated), *later])
+    context = Context(DESIRED, world(tasks, None, TIMER), Memory(), NOW)
+    runs = runs_of(context.swarm.services[0], context)
+    assert exited.id in runs.exited
+    assert exited.id not in runs.regular | runs.resting
 
 
 def test_a_server_with_a_long_restart_delay_is_no_timer():
