@@ -378,6 +378,13 @@ class Kinds(Exiting, Model):
 
     # --- teardown --------------------------------------------------------------------------------
 
+    def cycles_come_to_rest(self) -> None:
+        """The bridge rests once a job has outlasted the timeout, and goes on when it finishes."""
+        super().cycles_come_to_rest()
+        if self.has_a_job and self.unfinished_tasks_of_a():
+            self.seconds_pass(self.form.run)
+            super().cycles_come_to_rest()
+
     def left_behind(self) -> list[tuple[str, str]]:
         """A job needs the value only in its spec, and a resting slot only in its next task."""
         pairs = super().left_behind()

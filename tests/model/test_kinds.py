@@ -213,3 +213,11 @@ def test_a_rollback_to_an_alias_that_was_switched_for_want_of_a_node_is_repaired
     model.all_can_be_started()
     model.rolled_back_by_hand("a")
     assert succeeds_within(model, 120), model.plan.holds
+
+
+def test_a_rotation_ends_after_a_job_that_outlasts_the_timeout():
+    model = with_a("long migration", KindDeploys, replicas=(1, 1, 2), in_flight=2, everybody=True)
+    model.deadlines_are_suspended()
+    model.rotated_while_a_runs(seconds=5)
+    model.deployed()
+    model.teardown()
