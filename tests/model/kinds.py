@@ -446,17 +446,23 @@ class KindDeploys(KvStack, ExitingInAStack, Kinds):
 
     def __init__(self) -> None:
         super().__init__()
-        self._seconds_run: Counter[str] = Counter()
+        self._seconds_run: Counter[tuple[str, str]] = Counter()
 
     def tick(self) -> None:
         super().tick()
-        tasks = self.swarm.tasks([self.ids["a"]])
-        running = (task for task in tasks if task["Status"]["State"] == "running")
-        self._seconds_run.update(set().union(*map(held_by, running)))
+        for service_id in self._apparent_workers():
+            tasks = self.swarm.tasks([service_id])
+            running = (task for task in tasks if task["Status"]["State"] == "running")
+            held = set().union(*map(held_by, running))
+            self._seconds_run.update((service_id, secret_id) for secret_id in held)
+
+    def _apparent_workers(self) -> list[str]:
+        return [self.ids["a"], self.ids["b"]] if self.b_has_exited else [self.ids["a"]]
 
     def lacks_only_a_run(self, service_id: str, version_id: str) -> bool:
-        is_cut_short = service_id == self.ids["a"] and version_id in self.cut_short
-        return is_cut_short and self._seconds_run[version_id] >= self.desired.rollout.bake
+        is_cut_short = service_id in self._apparent_workers() and version_id in self.cut_short
+        seconds = self._seconds_run[service_id, version_id]
+        return is_cut_short and seconds >= self.desired.rollout.bake
 
     def a_is_deployed(self) -> None:
         self.deployed()

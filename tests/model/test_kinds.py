@@ -221,3 +221,12 @@ def test_a_rotation_ends_after_a_job_that_outlasts_the_timeout():
     model.rotated_while_a_runs(seconds=5)
     model.deployed()
     model.teardown()
+
+
+def test_later_waves_follow_a_server_that_looks_like_a_worker_through_deploys():
+    settings = {"action": "continue", "replicas": (2, 1, 2), "in_flight": 3, "waves": (("b",),)}
+    model = with_a("timer", KindDeploys, **settings)
+    model.deadlines_are_suspended()
+    model.deployed_in_a_loop(every=7)
+    model.a_server_exits_with_0(seconds=3)
+    model.teardown()
