@@ -151,6 +151,13 @@ def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash(spec):
     assert with_ends_dated([old, beside, running(9)])[0].seen == NOW - 10
 
 
+def test_a_run_of_an_update_counts_although_the_old_task_has_outlived_it():
+    old = ended(10, state="complete", created=NOW - 60)
+    beside = replace(ended(30, state="complete"), secret_ids=frozenset({"id-db_v3"}))
+    (runs,) = TaskHistory.of(API, [old, beside, running(9)]).runs_by_slot()
+    assert [run.task for run in runs] == [old, beside]
+
+
 def test_a_replaced_task_ends_after_its_successor_was_created():
     assert with_ends_dated([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10
 
