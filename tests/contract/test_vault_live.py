@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -223,3 +224,26 @@ def test_session_survives_a_sealed_or_stopped_vault(lab: Lab, how: str) -> None:
             (lab.vault.unseal if how == "sealed" else lab.vault.start)()
         assert vault.is_up()
         eventually(lambda: bool(vault.kv.metadata(_path(lab))))
+
+
+@pytest.mark.acceptance
+def test_token_counts_as_revoked_if_vault_stopped_while_revoking_it(lab):
+    token = lab.vault.put("auth/token/create-orphan", policies=["default"], ttl="1h")["auth"]
+    accessor = token["accessor"]
+    for number in range(500):  # the revocation must remove these, which takes a while
+        lab.vault.call("PUT", f"cubbyhole/{number}/key", {"a": "b"}, token["client_token"])
+
+    def uses_left():
+        return lab.vault.put("auth/token/lookup-accessor", accessor=accessor)["data"]["num_uses"]
+
+    with ThreadPoolExecutor() as pool:
+        revocation = pool.submit(lab.vault.put, "auth/token/revoke-accessor", accessor=accessor)
+        while not uses_left():
+            assert not revocation.done()
+        lab.vault.stop()
+    lab.vault.start()
+
+    with _session(lab) as vault:
+        with pytest.raises(VaultRefused, match="token not found"):
+            vault.leases.revoke_token(accessor)
+        assert vault.leases.token(accessor) is None

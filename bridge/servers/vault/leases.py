@@ -29,6 +29,8 @@ __all__ = ["VAULTS_OWN_MAX", "Issued", "Leases", "refused_statement"]
 LONGEST = "87600h"
 """Renewal increment for a custody token. Vault caps it at its maximum, which sets the expiry."""
 
+_REVOCATION_PENDING = -1
+
 _UNTIL_REVOKED = (0.05, 0.2, 0.75, 2.0)
 """Seconds before each lookup of a discarded lease; Vault revokes it in the background."""
 
@@ -279,6 +281,10 @@ class Leases:
         # "bad token" is a 403, for a token that has expired and is still being revoked.
         with updating(ignore="invalid accessor|bad token"):
             token = data_of(self._session.reads.tokens.lookup_accessor(accessor))
+        if token and token.get("num_uses") == _REVOCATION_PENDING:
+            # If a seal or a restart cuts its revocation short, Vault shows it until it expires.
+            # Nobody can use, renew or revoke it any more.
+            return None
         if token and accessor in self._session.login.provisional:
             token.pop("last_renewal", None)  # a proxy's renewal does not make it permanent
         return token
