@@ -98,7 +98,7 @@ ACCEPTED = (
     Accepted(
         "Three independent faults meet.",
         lambda record: record.row.faults >= 3,
-        {"an end": OPERATOR, "no harm": OPERATOR},
+        {"an end": OPERATOR, "no harm": OPERATOR, "advice": OPERATOR},
     ),
 )
 
