@@ -464,7 +464,26 @@ def _retry(target: Target, request: OperatorRequest, swarm: SwarmView) -> tuple[
         )
         for version in held.values()
     )
-    return (*_drop_marks(target, why, request), *at_once, *moved, *resumed)
+    released = (
+        replace(note, drop=note.drop | _judged_records(swarm.mirror_by_id[note.secret_id], swarm))
+        for note in _drop_marks(target, why, request)
+    )
+    return (*released, *at_once, *moved, *resumed)
+
+
+def _judged_records(version: SecretVersion, swarm: SwarmView) -> set[str]:
+    """Return the labels of the failed rollouts that services have been rolled back from.
+
+    If one outlived its mark, Swarm's rollback would be judged again in place of a new try.
+    """
+    labels = set()
+    for service_id, mark in version.asides.items():
+        service = swarm.service_by_id.get(service_id)
+        if service is None or mark.tried or mark.by not in FAILURES:
+            continue
+        if version.is_rolling_to(service_id) and version.id not in service.secret_ids:
+            labels.add(f"{ROLL}{service_id}")
+    return labels
 
 
 def _release_note(
