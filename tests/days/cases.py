@@ -23,5 +23,6 @@ CASES = {
     "Swarm's rollback hides no outage": (
         "3-tasks,start-first,3-attempts,check-30-10-10,unhealthy,leak,wrong,broken,away-2m,forces"
     ),
+    "a release hides no outage": "rollback,slow-start,unhealthy,revoked,release,forces",
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

@@ -8,6 +8,7 @@ from functools import partial
 from bridge.errors import Exit
 from bridge.model.advice.step import Command, Shell
 from bridge.model.content.payload import Concealed
+from bridge.model.reasons import State
 from bridge.operate.requests import Operator
 from tests.days.record import Record, Second, Task, Update
 from tests.days.rows import OUTAGES
@@ -315,6 +316,8 @@ class Day:
         conditions = self.bridge.plan.conditions
         for each in conditions:
             self._note_change(f"status of {each.name}", f"{each.reason}: {each.message}")
+            if each.state == State.SYNCED:
+                self.record.synced.append((self.at, each.name))
         news = self.at // 30, len(self.bridge.swarm.writes), [each.reason for each in conditions]
         if news == self._waited or self.bridge.vault.away:
             return

@@ -20,6 +20,7 @@ class Breach(NamedTuple):
 def breaches(record):
     promises = (
         truth,
+        true_status,
         no_return,
         no_harm,
         one_try,
@@ -42,6 +43,14 @@ def truth(record):
             return
         if any(f"{secret}1" in task.values for task in tasks):
             yield Breach("truth", f"at {at}, `wait` calls {secret}1 unused, and a task has it")
+            return
+
+
+def true_status(record):
+    for at, secret in record.synced:
+        tasks = (task for name in record.seconds for task in record.second(name, at).tasks)
+        if secret == "db" and any(record.row.is_wrong(task.values[0]) for task in tasks):
+            yield Breach("truth", f"at {at}, a wrong value is `Synced`")
             return
 
 

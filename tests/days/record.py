@@ -57,6 +57,7 @@ class Record:
         failures: The second, the service and the values of each task that ended by itself.
         writes: The seconds in which people wrote services.
         waits: The second, the secret and the exit code of each `wait --until unused`.
+        synced: The second and the secret, whenever the bridge reported one as `Synced`.
         deadline: The second by which the rotation must have ended.
         ended_at: The second in which it did; None if it never has.
         helped_at: The second in which an operator stepped in; None if none had to.
@@ -70,6 +71,7 @@ class Record:
     failures: list[tuple[int, str, tuple[str, ...]]] = field(default_factory=list)
     writes: list[int] = field(default_factory=list)
     waits: list[tuple[int, str, int]] = field(default_factory=list)
+    synced: list[tuple[int, str]] = field(default_factory=list)
     deadline: int = 0
     ended_at: int | None = None
     helped_at: int | None = None

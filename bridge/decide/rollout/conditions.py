@@ -77,6 +77,20 @@ def report_health(rollout: ServiceRollout) -> None:
                 rollout.report(version.secret, State.ROLLING, *observed.baking)
 
 
+def report_unproven(rollout: ServiceRollout) -> None:
+    """Let no candidate be ``Synced`` before the service has baked on it.
+
+    One that a deploy or Swarm's rollback has brought has no rollout that would report it, and
+    ``report_health`` is silent during another update.
+    """
+    service, observed = rollout.service, rollout.observed
+    if rollout.baked or service.reruns or not service.desired_tasks:
+        return
+    for version in rollout.versions:
+        if not (version.good or version.rolled(service.id)) and rollout.is_synced(version.secret):
+            rollout.report(version.secret, State.ROLLING, Reason.ROLLING, observed.progress.text)
+
+
 def report_crash_loop(rollout: ServiceRollout) -> None:
     """Report crashes that would otherwise pass for progress. This blames no version.
 
@@ -132,12 +146,14 @@ def report_still_down(rollout: ServiceRollout) -> None:
     if not status.lacks_tasks or rollout.observed.progress.good:
         return
     if rollout.history.is_down() or _has_not_been_up(rollout):
-        for name in _changed_last(rollout):
+        for name in _possible_causes(rollout):
             if rollout.failure_on(name) is None:
                 reason, message = Reason.SERVICE_UNHEALTHY, "its tasks have failed, and none is up"
                 rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
         return
     has_old_task = any(task.running for task in rollout.observed.tasks)
+    if not has_old_task:
+        _report_wait_without_tasks(rollout)
     for change in status.changes:
         if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
             continue
@@ -151,6 +167,23 @@ def report_still_down(rollout: ServiceRollout) -> None:
                 "it failed before this update, and is not up yet",
             )
             rollout.report(change.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
+
+
+def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
+    """Report a version that keeps waiting for somebody else's update, while no task is up.
+
+    That update's tasks may be starting in vain, on a value that the rotation has revoked.
+    """
+    for hold in rollout.holds:
+        wanted = rollout.bindings[hold.secret].wanted
+        if hold.reason != Reason.SERVICE_BUSY or wanted is None or wanted.good:
+            continue
+        due_at = wanted.created + RECOVERED
+        rollout.wake.append(due_at)
+        if due_at <= rollout.context.now:
+            reason = Reason.SERVICE_UNHEALTHY
+            message = f"no task is up, and it does not have {wanted.docker_name} yet"
+            rollout.report(hold.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
 
 
 def _has_not_been_up(rollout: ServiceRollout) -> bool:
@@ -210,15 +243,16 @@ def _is_started_in_vain(job: Service, swarm: SwarmView) -> bool:
 
 
 def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) -> None:
-    """Degrade the secrets that changed last, and those whose version is unproven or has ended."""
+    """Degrade the secrets that may be the cause, and warn on the others."""
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
     steps = steps or recovery.steps_to_restart(rollout)
     last = _changed_last(rollout)
     hint = ""
     if len(last) < len(versions):
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
+    causes = _possible_causes(rollout)
     for version in versions:
-        if version.secret in last or not version.good or rollout.bindings[version.secret].has_ended:
+        if version.secret in causes:
             message = error + hint + _unproven_note(rollout, version)
             rollout.report(version.secret, State.DEGRADED, reason, message, steps)
         else:
@@ -226,6 +260,15 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
             rollout.report(
                 version.secret, State.SYNCED, reason, f"it is unhealthy{hint}", rank=rank
             )
+
+
+def _possible_causes(rollout: ServiceRollout) -> set[str]:
+    """Name the secrets that changed last, and those whose version is unproven or has ended."""
+    names = _changed_last(rollout)
+    for version in rollout.versions:
+        if not version.good or rollout.bindings[version.secret].has_ended:
+            names.add(version.secret)
+    return names
 
 
 def _changed_last(rollout: ServiceRollout) -> set[str]:

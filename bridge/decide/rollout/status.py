@@ -145,6 +145,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     for binding in rollout.bindings.values():
         conditions.report_tasks_behind(rollout, binding)
         conditions.report_quarantine(rollout, binding)
+    conditions.report_unproven(rollout)
     return replace(status, unhealthy=unhealthy)
 
 
