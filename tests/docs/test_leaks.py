@@ -196,8 +196,9 @@ def test_a_leaked_credential_to_which_an_operator_rolls_back(lab: Lab, make: Mak
     leaked = leased.credential()
     name = lab.name("db")
     # With the tests' short bake, the leaked credential would be revoked before the rollback.
+    # From 30 s on, each rollout would also wait for the load's health check, for 15 minutes.
     bridge.kill()
-    lab.settings(rollout={"bake": "30s"})
+    lab.settings(rollout={"bake": "29s"})
     lab.start()
 
     with ThreadPoolExecutor() as pool:
