@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import itertools
 import signal
+import time
 from typing import Any
 
 import pytest
 
 from bridge.model.swarm.service import LATELY
+from bridge.model.swarm.task_history import RECOVERED
 from tests.integration.poison import POISON
 from tests.support.inbox import WebInbox
 from tests.support.lab import Lab
@@ -85,6 +87,13 @@ def test_poisoned_version_is_rolled_back_and_not_retried(
         assert lab.swarm.references(lab.name(name)) == former, (name, case, output)
         # With start-first the engine may leave two tasks in a slot until the service is written.
         assert len(lab.swarm.tasks(lab.name(name))) >= case[1]
+
+    if cases is _ALL:
+        # This many rollbacks take so long that the first verdicts would become final just below.
+        updates = [lab.updates(engine, name) for name in names]
+        time.sleep(RECOVERED)
+        lab.cli("sync", code=5)
+        assert [lab.updates(engine, name) for name in names] == updates
 
     before = len(lab.writes(engine))
     with lab.loop() as loop:
