@@ -22,12 +22,13 @@ from tests.support.logins import HEALTH, LoginLoad
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
-pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
 PREVIOUS = "be3f39d9"
 """The commit of the release that is upgraded."""
 
-_SECRET = """\
+_SECRETS = """\
+  slow_key: {kv: {mount: secret, path: slow/key, field: key}, alias: true}
   shop_db:
     database: {mount: database, role: shop}
     format: json
@@ -49,6 +50,17 @@ docker service create --name picky --secret db_password --no-resolve-image --end
   --stop-signal KILL {IMAGE} sh -c '! grep -q bad /run/secrets/db_password && exec sleep 1d'
 vault-bridge sync
 """
+
+_SLOW = f"""\
+docker service create --name slow --secret slow_key --no-resolve-image --endpoint-mode dnsrr \\
+  --stop-signal KILL {IMAGE} sleep 1d
+"""
+
+_SLOW_CHECK = """\
+docker service update --no-resolve-image --health-cmd true --health-interval 10s \
+  --health-timeout 140s --health-retries 3 slow
+"""
+"""Needs 460 s to fail, so that a bake outlasts the upgrade even on a busy machine."""
 
 
 def _image_in(commands: str) -> str:
@@ -72,11 +84,11 @@ def _install_previous_release(site: Site) -> None:
     site.hurry()
 
     site.sh(_DATABASE)
-    site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRET}  db_password:\n")
+    site.sh("vault kv put secret/slow/key key=first")
+    site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRETS}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
-    site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
     site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
-    eventually(lambda: "shop_db" in site.swarm.secret_names())
+    eventually(lambda: {"shop_db", "slow_key"} <= site.swarm.secret_names())
 
 
 def _set_a_version_aside(site: Site) -> None:
@@ -86,8 +98,26 @@ def _set_a_version_aside(site: Site) -> None:
     eventually(lambda: site.swarm.read("picky", "db_password") == ["first"])
 
 
-def _task_of_picky(site: Site) -> str:
-    (task,) = site.swarm.tasks("picky")
+def _begin_a_bake(site: Site) -> None:
+    eventually(lambda: _is_good(site, "slow_key_v1"))
+    site.sh(_SLOW_CHECK)
+    site.sh("vault kv put secret/slow/key key=second")
+    eventually(lambda: site.swarm.read("slow", "slow_key") == ["second"])
+    eventually(lambda: _reason(site, "slow_key") == "Baking")
+
+
+def _is_good(site: Site, version: str) -> bool:
+    return "vault-bridge.good" in site.swarm.secret(version)["Spec"]["Labels"]
+
+
+def _reason(site: Site, name: str) -> str:
+    status = json.loads(site.sh("vault-bridge status --json 2>/dev/null || true"))
+    (secret,) = (secret for secret in status["secrets"] if secret["name"] == name)
+    return secret["reason"]
+
+
+def _task_of(site: Site, service: str) -> str:
+    (task,) = site.swarm.tasks(service)
     return task["ID"]
 
 
@@ -106,7 +136,9 @@ class Shop:
             for mount in load.mounts
         ]
         update = {"order": "start-first", "failure_action": "rollback", "monitor": "2s"}
-        health = {"test": HEALTH["Test"], "interval": "1s", "timeout": "90s", "retries": 60}
+        # Each retry would lengthen each proof by the timeout.
+        health = {"test": HEALTH["Test"], "interval": "1s", "timeout": "90s", "retries": 1}
+        health["start_period"] = "300s"
         api = {
             "image": IMAGE,
             "command": load.command,
@@ -167,25 +199,31 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
         _install_previous_release(site)
+        site.sh(_SLOW)
         load = LoginLoad(lab, clean, SimpleNamespace(name="shop"), "shop", secret="", create=False)
         shop = Shop(site, load)
         shop.deploy()
         shop.rotate()
         _set_a_version_aside(site)
-        picky = _task_of_picky(site)
+        picky = _task_of(site, "picky")
         tasks, users = shop.tasks(), _users(site)
         configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
 
         import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
         new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", _image_in(steps))
         assert new.strip() not in _running_images(site)
+        _begin_a_bake(site)
+        slow = _task_of(site, "slow")
         site.sh(instead(steps, {"make image\n": ""}))
         eventually(lambda: _running_images(site) == {new.strip()})
+        assert not _is_good(site, "slow_key_v2")  # the new release has to finish this bake
 
         # A further try would be due once the task has stayed up, and no event says that none comes.
         time.sleep(RECOVERED)
+        assert "v1 may be revoked" in site.sh("vault-bridge wait secret/slow/key --until unused")
         site.sh("vault-bridge sync", 5)
-        assert _task_of_picky(site) == picky
+        assert _reason(site, "db_password") == "RollFailed"
+        assert (_task_of(site, "picky"), _task_of(site, "slow")) == (picky, slow)
         site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
 
         # The new release takes the credential over as it is.
