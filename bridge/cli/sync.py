@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 import time
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -45,15 +47,17 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
     old version, and the time. Without a terminal, each step is logged. If another bridge leads,
     `sync` follows its progress.
     """
-    from bridge.model.cycle.leadership import TTL
-    from bridge.publish import Publishing
-    from bridge.publish.vault_status import VaultStatus
-    from bridge.report.instance_holds import instance_holds_json
-    from bridge.report.status.exits import exit_code
-    from bridge.report.status.origin import has_leases, print_leader
-    from bridge.report.status.table import print_status, status_json
-    from bridge.report.terminal.progress import left_over
-    from bridge.servers.vault import Vault
+    with _importing():
+        import bridge.loop.controller  # noqa: F401 - for `open_loop`
+        from bridge.model.cycle.leadership import TTL
+        from bridge.publish import Publishing
+        from bridge.publish.vault_status import VaultStatus
+        from bridge.report.instance_holds import instance_holds_json
+        from bridge.report.status.exits import exit_code
+        from bridge.report.status.origin import has_leases, print_leader
+        from bridge.report.status.table import print_status, status_json
+        from bridge.report.terminal.progress import left_over
+        from bridge.servers.vault import Vault
 
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
@@ -91,6 +95,17 @@ def sync(options: Options, *, timeout: float | None, apply_fields: bool, file: P
         screen.conclude(left_over(screen.seen, message, planned=reviewed is not None))
     code = exit_code(plan) if plan else Exit.HELD
     sys.exit(code if finished else max(code, Exit.HELD))
+
+
+@contextmanager
+def _importing() -> Iterator[None]:
+    """Spare the garbage collector the search through modules, which live until the exit."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _read_plan_file(file: Path) -> PlanFile:

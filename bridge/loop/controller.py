@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from math import inf
+from typing import TYPE_CHECKING
 
 from bridge.config import Configuration
 from bridge.decide.next_cycle.cadence import (
@@ -27,7 +28,6 @@ from bridge.loop.wiring import Wiring
 from bridge.model.cycle.leadership import TTL
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport, Plan
-from bridge.model.cycle.plan_file import PlanFile
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import words_of_vault
@@ -46,6 +46,9 @@ from bridge.servers.label_writes import amend_state
 from bridge.servers.rechecks import Rechecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+
+if TYPE_CHECKING:
+    from bridge.model.cycle.plan_file import PlanFile
 
 CREDENTIAL_LOOK = 3600.0
 """Seconds between look-ups of the expiry of the bridge's own credential, if `http` is set."""
@@ -335,6 +338,8 @@ class Loop:
         if reviewed:
             self._restrict_to_reviewed(reviewed)
         with self.listening(), self._reconciler.watching(self._wakeup.ring):
+            # Most of a timeout is left for the work that the first decision may find.
+            self._reconciler.defer_next_decision(inf if timeout is None else timeout / 10)
             step = self._complete_step(vault=True)
             if apply_fields and self._request_fields(step):
                 step = self._complete_step()
@@ -372,6 +377,8 @@ class Loop:
         Raises ``PlanDiffers``. This bridge becomes the leader before it reads the servers, so that
         no other bridge acts in between.
         """
+        from bridge.model.cycle.plan_file import PlanFile  # noqa: PLC0415 - only for plans
+
         if not self.lead():
             raise PlanDiffers(
                 f"the bridge on {self.leader} leads, and carries out changes as it finds them",

@@ -12,7 +12,7 @@ from math import inf
 from bridge.decide.context import Context
 from bridge.decide.inputs.resolve import Asked, resolve
 from bridge.decide.inputs.written_together import other_paths
-from bridge.decide.next_cycle.cadence import full_read_pause
+from bridge.decide.next_cycle.cadence import full_decision_pause, full_read_pause
 from bridge.decide.reuse.planner import Planner
 from bridge.loop.watch import Watch
 from bridge.model.configuration.desired import Desired
@@ -27,7 +27,6 @@ from bridge.model.cycle.plan import (
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.cache import WHOLE
 from bridge.runtime.clock import Clock
 
 
@@ -60,23 +59,25 @@ class Planning:
         self._watch = watch
         self._clock = clock
         self._planner = Planner()
-        self._decided_all_at = -inf
+        self._reuse_until: float | None = None  # None while there is nothing to reuse
         self._read_for_writes_at = -inf
 
     def forget(self) -> None:
         """Reuse no earlier result in the next decision."""
         self._planner.forget()
-        self._decided_all_at = self._clock.boot()
+        self._reuse_until = None
 
     def decide(self, resolved: Asked, world: World, memory: Memory) -> Cycle:
         """Decide on the latest observation."""
         swarm, now = self._watch.swarm, self._clock.boot()
-        if swarm.is_whole and now >= self._decided_all_at + WHOLE:
+        if swarm.is_whole and self._reuse_until is not None and now >= self._reuse_until:
             self.forget()  # a result that was reused by mistake does not last
         has_full_read = swarm.is_whole or swarm.has_fresh_full_read
         pause = full_read_pause(swarm.full_read_took, self._planner.waiting)
         postpones = not has_full_read and now < self._read_for_writes_at + pause
         plan = self._planner.decide(resolved, world, memory, self._clock(), postpones=postpones)
+        if self._reuse_until is None:
+            self._reuse_until = now + full_decision_pause(took=self._clock.boot() - now)
         return Cycle(
             resolved=resolved,
             world=world,

@@ -6,15 +6,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
 from bridge.decide.credentials.outage import retired_by
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.cadence import SECOND_LOOK
-from bridge.decide.preview.forecast import foresee
-from bridge.decide.preview.only_planned import as_reviewed, only_planned
 from bridge.decide.status.unchecked import to_be_checked, with_unchecked
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, Unwritten
@@ -27,11 +25,9 @@ from bridge.loop.vault_requests import VaultRequests
 from bridge.loop.watch import Watch
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
-from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan, is_written
-from bridge.model.cycle.plan_file import PlanFile
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
@@ -48,6 +44,10 @@ from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import amend_state, write_refusals
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault.background import BackgroundWrites
+
+if TYPE_CHECKING:
+    from bridge.model.cycle.changes import Forecast
+    from bridge.model.cycle.plan_file import PlanFile
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +116,7 @@ class Reconciler:
         )
         self._memory = Memory()
         self._reviewed: PlanFile | None = None
+        self._decide_by: float | None = None
         self._started_services: set[str] = set()
         self._writes = BackgroundWrites(wiring.vault, wiring.work, wiring.lease.is_ours)
         self._applier = Applier(
@@ -248,11 +249,17 @@ class Reconciler:
 
     def foresee(self, world: World, plan: Plan) -> Forecast:
         """Return all changes that follow from a plan, including those after the next cycle."""
+        from bridge.decide.preview.forecast import foresee  # noqa: PLC0415 - only for plans
+
         return foresee(self._desired, world, plan, self._memory, self._clock())
 
     def keep_to(self, reviewed: PlanFile) -> None:
         """Restrict all further changes to those in a reviewed plan."""
         self._reviewed, self._started_services = reviewed, set()
+
+    def defer_next_decision(self, timeout: float) -> None:
+        """Let the next cycle of an idle leader wait for unread paths, for at most ``timeout``."""
+        self._decide_by = self._clock.boot() + timeout
 
     def step(self, *, vault: bool = False) -> Step:
         """Run one cycle; if another bridge leads, observe and decide without applying.
@@ -267,6 +274,10 @@ class Reconciler:
         self._follow_the_clock()
         self._distrust_cache_if_unanswered()
         world, resolved = self._watch.look(vault=vault)
+        decide_by, self._decide_by = self._decide_by, None
+        if leads and decide_by is not None:
+            timeout = min(decide_by - self._clock.boot(), self._wiring.lease.pause)
+            world, resolved = self._watch.after_first_read(world, timeout) or (world, resolved)
         cycle = self._planning.decide(resolved, world, self._memory)
         if leads:
             return self._act(cycle, vault=vault)
@@ -384,10 +395,12 @@ class Reconciler:
         reviewed, world, plan = self._reviewed, cycle.world, cycle.plan
         if reviewed is None:
             return cycle
-        reviewed_world = as_reviewed(world, plan, reviewed)
+        from bridge.decide.preview import only_planned  # noqa: PLC0415 - only for plans
+
+        reviewed_world = only_planned.as_reviewed(world, plan, reviewed)
         if reviewed_world is not world:
             plan = decide(self._desired, reviewed_world, self._memory, self._clock())
-        plan = only_planned(plan, world.swarm, reviewed, self._started_services)
+        plan = only_planned.only_planned(plan, world.swarm, reviewed, self._started_services)
         return replace(cycle, plan=plan)
 
     def _remember(self, cycle: Cycle, outcomes: tuple[Outcome, ...]) -> None:

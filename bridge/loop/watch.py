@@ -15,6 +15,7 @@ from bridge.decide.commands.requested import path_of
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.inputs.resolve import Asked, resolve
 from bridge.decide.next_cycle.cadence import SECOND_LOOK
+from bridge.decide.next_cycle.first_read import first_read_pause
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import MintGeneration, Tend, TendGeneration, concerns
 from bridge.model.cycle.memory import Outcome, Result
@@ -174,6 +175,19 @@ class Watch:
         self._view = view = replace(view, generations=self._generations, triggered=triggered)
         refused = self._rechecks.refusals(self._desired.secrets, swarm.mirrors)
         return World(view, swarm, self._verifier.found(), refused_logins=refused), resolved
+
+    def after_first_read(self, world: World, timeout: float) -> tuple[World, Asked] | None:
+        """Wait for the unread paths, and observe again; None if ``world`` should be decided now.
+
+        Raises:
+            SwarmUnreachable: The swarm gives no usable answer.
+        """
+        pause = min(first_read_pause(self._desired, world, self._max_rps), timeout)
+        if pause <= 0 or self.swarm.cache.has_moving_services:
+            return None
+        self.wait_for_vault(pause)
+        self.swarm.cache.forget()  # no event reports a task that has failed meanwhile
+        return self.look()
 
     def take_requested(self, swarm: SwarmView) -> set[Source]:
         """Return the paths and roles of the secrets that got a command since the previous call.

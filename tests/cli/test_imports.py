@@ -90,6 +90,14 @@ def test_wait_imports_nothing_that_derives_a_status() -> None:
     assert _modules_of("wait", "secret/db") & {"bridge.decide", "rich"} == set()
 
 
+def test_sync_imports_nothing_for_plans_and_no_library_of_an_unused_feature(config: str) -> None:
+    modules = _modules_of("-c", config, "sync")
+    assert "bridge.loop.reconcile" in modules
+    for_plans = {"bridge.decide.preview", "bridge.model.cycle.changes"}
+    libraries = {"jinja2", "cryptography", "apprise", "uvicorn", "prometheus_client"}
+    assert modules & {*for_plans, *libraries, "bridge.publish.vault_status.writer"} == set()
+
+
 def test_plan_imports_the_sdks(config: str) -> None:
     assert imported_by("-c", config, "plan") >= _SDKS
 

@@ -34,6 +34,17 @@ LONGEST_PAUSE = 60.0
 LONGEST_POSTPONEMENT = 30.0
 """Most seconds between two full reads for the writes that need one, while many services wait."""
 
+SHORTEST_REUSE, LONGEST_REUSE = 60.0, 600.0
+"""Least and most seconds until everything is decided anew, as a precaution."""
+
+PRECAUTION_SHARE = 1 / 500
+"""The share of the time that this precaution takes, within those limits."""
+
+
+def full_decision_pause(took: float) -> float:
+    """Return the seconds until everything is decided anew, given the seconds that it took."""
+    return min(max(took / PRECAUTION_SHARE, SHORTEST_REUSE), LONGEST_REUSE)
+
 
 def full_read_pause(took: float, waiting: int) -> float:
     """Return the seconds after a full read during which writes that need one are collected.

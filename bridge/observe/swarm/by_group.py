@@ -35,6 +35,8 @@ class DerivedView:
         before, changed = self._read, self._changed
         if read is before:
             return set(), _NOTHING
+        if before is _NOTHING:
+            _ = read.mirrors  # the steps below share parsed labels only while a view holds them
         changed.update(self._links.follow_swarm(read))
         changed.update(read.unclear ^ before.unclear)
         if read.unread or before.unread:

@@ -189,6 +189,11 @@ class SwarmCache:
         return self._derived.view
 
     @property
+    def has_moving_services(self) -> bool:
+        """Whether a service of this bridge is being updated, is on trial or lacks tasks."""
+        return bool(self._moving)
+
+    @property
     def due(self) -> float:
         """The time to read the recently rotated services; infinity if there are none."""
         if not self._recent:

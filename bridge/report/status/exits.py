@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from bridge.errors import Exit
-from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
 
+if TYPE_CHECKING:
+    from bridge.model.cycle.changes import Forecast
+
 
 def exit_code(plan: Plan | Forecast) -> Exit:
     """Return the highest exit code that applies to the holds and failures."""
-    if isinstance(plan, Forecast):
+    if not isinstance(plan, Plan):
         return _highest_code(plan.holds, (service.reason for _, service in plan.failed))
     holds = (hold for hold in plan.holds if not hold.waits)
     return _highest_code(holds, _failures(plan))

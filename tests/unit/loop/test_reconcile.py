@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from io import StringIO
+from itertools import pairwise
 from types import FrameType
 from typing import Any, cast
 
@@ -13,6 +14,7 @@ import pytest
 from bridge.config import Configuration
 from bridge.decide.inputs.resolve import resolve
 from bridge.decide.next_cycle.cadence import SECOND_LOOK
+from bridge.decide.reuse.planner import Planner
 from bridge.evidence.chain import Line, verify
 from bridge.leader.lease import Lease
 from bridge.loop.reconcile import Reconciler, Step
@@ -280,3 +282,46 @@ def test_remembered_times_shift_when_the_wall_clock_is_set(scene: _Scene) -> Non
     assert scene.bridge.vault_due == pytest.approx(due - 7200.0)
     assert "clock_set" in scene.events
     assert scene.vault.asked == reads
+
+
+@pytest.mark.parametrize(("took", "minutes"), [(0.0, 1), (0.45, 4), (5.0, 10)])
+def test_full_decisions_are_spaced_by_their_cost(
+    scene: _Scene, monkeypatch: pytest.MonkeyPatch, took: float, minutes: int
+) -> None:
+    scene.rest()
+    decide_all = Planner._decide_all  # noqa: SLF001 - no result shows a repeated decision
+    times: list[float] = []
+
+    def decide_slowly(*arguments: Any) -> None:
+        times.append(scene.clock.now)
+        scene.clock.now += took
+        decide_all(*arguments)
+
+    monkeypatch.setattr(Planner, "_decide_all", decide_slowly)
+    for _ in range(13 * minutes + 10):
+        scene.clock.now += INTERVAL
+        scene.bridge.step()
+    assert [round((b - a) / 60) for a, b in pairwise(times[:3])] == [minutes, minutes]
+
+
+@pytest.mark.parametrize(
+    ("case", "timeout", "waits"),
+    [("idle", 3, [3]), ("idle", 99, [TTL / 3]), ("rolling", 99, []), ("standby", 99, [])],
+)
+def test_only_an_idle_leader_defers_a_decision_and_only_once(
+    scene: _Scene, monkeypatch: pytest.MonkeyPatch, case: str, timeout: float, waits: list[float]
+) -> None:
+    if case == "standby":
+        scene.other.hold()
+    elif case == "rolling":
+        scene.step()
+        scene.step()
+    else:
+        scene.rest()
+    waited: list[float] = []
+    monkeypatch.setattr("bridge.loop.watch.first_read_pause", lambda *_: 1000.0)
+    monkeypatch.setattr("bridge.loop.watch.Watch.wait_for_vault", waited.append)
+    scene.bridge.defer_next_decision(timeout)
+    scene.step()
+    scene.step()
+    assert waited == waits

@@ -1,0 +1,38 @@
+"""How long ``sync`` waits for unread paths before it decides."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from unittest.mock import sentinel
+
+import pytest
+
+from bridge.decide.next_cycle.first_read import LAST_ANSWER, first_read_pause
+from bridge.model.stored.leased import Leased
+from bridge.model.vault.view import NOT_YET
+from tests.bench.large import Size, swarm_of
+
+DESIRED, READ, _ = swarm_of(Size(6, 2, 1))
+UNREAD = replace(READ, vault=replace(READ.vault, paths=dict.fromkeys(READ.vault.paths, NOT_YET)))
+
+
+def test_the_pause_is_as_long_as_the_rate_limit_needs() -> None:
+    assert first_read_pause(DESIRED, UNREAD, max_rps=2) == 3 + LAST_ANSWER
+    assert first_read_pause(DESIRED, READ, max_rps=2) == 0
+
+
+@pytest.mark.parametrize(
+    "work",
+    [{"wishes": {"db": sentinel.request}}, {"reads": {"id": sentinel.read}}, {"secrets": ()}],
+    ids=["a request", "a command's read", "nothing is mirrored"],
+)
+def test_known_work_does_not_wait(work) -> None:
+    world = replace(UNREAD, swarm=replace(UNREAD.swarm, **work))
+    assert first_read_pause(DESIRED, world, max_rps=2) == 0
+
+
+def test_a_lease_does_not_wait() -> None:
+    first, *others = UNREAD.swarm.mirrors
+    versions = (replace(first, leased=Leased(role="r", lease="l", accessor="a")), *others)
+    swarm = replace(UNREAD.swarm).with_secrets(UNREAD.swarm.secret_by_id, versions)
+    assert first_read_pause(DESIRED, replace(UNREAD, swarm=swarm), max_rps=2) == 0
