@@ -11,6 +11,7 @@ from tests.bench.figures import ROOT
 PARTS = {
     "decisions": "one decision, against an earlier release; without servers",
     "scale": "start, polls and memory with many secrets; without servers",
+    "idle": "the idle minute with 5,000 paths, against an earlier release; without servers",
     "growth": "memory over many cycles; without servers",
     "evidence": "a report of many rotations; without servers",
     "rest": "requests and processor time at rest",

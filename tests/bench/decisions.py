@@ -9,17 +9,13 @@ import argparse
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from dataclasses import astuple
 from pathlib import Path
 from statistics import median
-from tempfile import TemporaryDirectory
 
-from tests.bench.figures import ROOT, Figure, print_table
+from tests.bench.figures import RELEASES, ROOT, Figure, checkout, print_table
 from tests.bench.large import Size
-
-RELEASE = "7691b012"
-"""The commit of 0.4.0."""
 
 SIZES = {300: Size(300, 100, 15), 1000: Size(1000, 300, 16), 3000: Size(3000, 1000, 15)}
 ROUNDS = 21
@@ -70,17 +66,6 @@ class _Decider:
         self.remembering.append(float(remembering))
 
 
-@contextmanager
-def _checkout(commit: str) -> Iterator[Path]:
-    command = ["git", "archive", commit, "bridge", "tests"]
-    archive = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
-    if archive.returncode:
-        sys.exit(f"The control is the commit {commit}. Fetch it, or name another with --against.")
-    with TemporaryDirectory() as folder:
-        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-        yield Path(folder)
-
-
 def _figure(
     what: str, ours: Sequence[float], control: str, theirs: Sequence[float], *, limit: float
 ) -> Figure:
@@ -96,7 +81,7 @@ def _figure(
 
 def all_figures(sizes: Sequence[Size], rounds: int, commit: str) -> Iterator[Figure]:
     """Measure both trees at each of the ascending sizes."""
-    with _checkout(commit) as earlier, ExitStack() as processes:
+    with checkout(commit) as earlier, ExitStack() as processes:
         ours = {size: _Decider(ROOT, size, processes) for size in sizes}
         theirs = {size: _Decider(earlier, size, processes) for size in sizes}
         for _ in range(rounds):
@@ -124,7 +109,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--sizes", type=int, nargs="+", choices=SIZES, default=SIZES)
     parser.add_argument("--rounds", type=int, default=ROUNDS)
-    parser.add_argument("--against", default=RELEASE, metavar="COMMIT", help="default: 0.4.0")
+    parser.add_argument(
+        "--against", default=RELEASES["0.4.0"], metavar="COMMIT", help="default: 0.4.0"
+    )
     given = parser.parse_args()
     sizes = [SIZES[secrets] for secrets in sorted(set(given.sizes))]
     print_table(all_figures(sizes, given.rounds, given.against))

@@ -6,12 +6,17 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).parents[2]
 _TICKS = os.sysconf("SC_CLK_TCK")
+
+RELEASES = {"0.4.0": "7691b012", "0.6.0": "be3f39d9"}
+"""The commits of the releases that serve as controls."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -82,13 +87,27 @@ def _print(cells: tuple[str, ...]) -> None:
     print(f"| {' | '.join(padded)} |", flush=True)
 
 
+@contextmanager
+def checkout(commit: str) -> Iterator[Path]:
+    """Yield a folder with the code of a commit."""
+    command = ["git", "archive", commit, "bridge", "tests"]
+    archive = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
+    if archive.returncode:
+        sys.exit(f"The control is the commit {commit}. Fetch the history that has it.")
+    with TemporaryDirectory() as folder:
+        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+        yield Path(folder)
+
+
 class Child:
     """A Python process whose processor time and memory are sampled while it runs."""
 
-    def __init__(self, *arguments: str, environ: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, *arguments: str, environ: Mapping[str, str] | None = None, tree: Path = ROOT
+    ) -> None:
         self._process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "--", sys.executable, *arguments],
-            cwd=ROOT,
+            cwd=tree,
             env={"PATH": os.environ["PATH"], "HOME": "/nonexistent", **(environ or {})},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
@@ -125,15 +144,15 @@ class Child:
         self._process.communicate()
 
 
-def least_cpu(times: int, *arguments: str) -> float:
+def least_cpu(times: int, *arguments: str, tree: Path = ROOT) -> float:
     """Return the least processor time of several runs of a Python command, in seconds."""
-    return min(_cpu_seconds(arguments) for _ in range(times))
+    return min(_cpu_seconds(arguments, tree) for _ in range(times))
 
 
-def _cpu_seconds(arguments: Sequence[str]) -> float:
+def _cpu_seconds(arguments: Sequence[str], tree: Path) -> float:
     with subprocess.Popen(
         [sys.executable, *arguments],
-        cwd=ROOT,
+        cwd=tree,
         env={"PATH": os.environ["PATH"], "HOME": "/nonexistent"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,

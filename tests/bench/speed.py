@@ -13,7 +13,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from bridge.model.text.times import instant
-from tests.bench.figures import Figure, least_cpu, print_table
+from tests.bench.figures import RELEASES, ROOT, Figure, checkout, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration
 from tests.bench.subject import Subject, cpu_seconds, vault_as_init_writes
@@ -250,8 +250,9 @@ def triggered() -> Iterator[Figure]:
 
 
 def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
-    """Measure a ``sync`` with nothing to do, and a bare loop, both as processes over stubs."""
+    """Measure a ``sync`` with nothing to do, that of 0.6.0 and a bare loop, all over stubs."""
     with (
+        checkout(RELEASES["0.6.0"]) as earlier,
         TemporaryDirectory() as folder,
         closing(VaultStub(paths)) as vault,
         closing(EngineStub(Path(folder, "engine.sock"), paths, services)),
@@ -265,15 +266,24 @@ def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
                 docker={"host": f"unix://{folder}/engine.sock"},
             )
             command = ("-m", "bridge", "-c", str(file), "sync")
-            subprocess.run([sys.executable, *command], check=True, capture_output=True)
-            yield Figure(
-                what=f"idle `sync`, {paths}/{services}, max_rps {max_rps}",
-                ours=least_cpu(3, *command),
-                unit="CPU-s",
-                limit=2.0,
-                control="a bare hvac loop",
-                theirs=least_cpu(3, "-c", HVAC_LOOP, vault.address, str(paths), "1", "/db"),
-            )
+            for tree in (ROOT, earlier):  # this also compiles their modules
+                subprocess.run(
+                    [sys.executable, *command], cwd=tree, check=True, capture_output=True
+                )
+            ours, released, loop = [], [], []
+            for _ in range(3):  # in turns, so that the machine's load is the same for all
+                ours.append(least_cpu(1, *command))
+                released.append(least_cpu(1, *command, tree=earlier))
+                loop.append(least_cpu(1, "-c", HVAC_LOOP, vault.address, str(paths), "1", "/db"))
+            for control, theirs, limit in (("a bare hvac loop", loop, 2), ("0.6.0", released, 1)):
+                yield Figure(
+                    what=f"idle `sync`, {paths}/{services}, max_rps {max_rps}",
+                    ours=min(ours),
+                    unit="CPU-s",
+                    limit=limit,
+                    control=control,
+                    theirs=min(theirs),
+                )
 
 
 _MEASURES = {

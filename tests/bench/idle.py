@@ -1,0 +1,80 @@
+"""Measures the idle minute of a large bridge, beside that of an earlier release.
+
+Each has stubs of its own, on which Vault lists the paths by folder. It takes twelve minutes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from bridge.decide.next_cycle.cadence import LONGEST_REUSE
+from tests.bench.figures import RELEASES, ROOT, Child, Figure, checkout, print_table
+from tests.bench.stubs import EngineStub, VaultStub, configuration
+
+START = 90.0
+"""Seconds that are left out. The ``LONGEST_REUSE`` after them includes a full decision."""
+
+
+@contextmanager
+def _bridge(tree: Path, paths: int) -> Iterator[Child]:
+    services = paths // 10
+    with (
+        TemporaryDirectory() as folder,
+        closing(VaultStub(paths, flat=True)) as vault,
+        closing(EngineStub(Path(folder, "engine.sock"), paths, services, flat=True)),
+    ):
+        file = configuration(
+            Path(folder),
+            paths,
+            services,
+            flat=True,
+            vault={"address": vault.address},
+            docker={"host": f"unix://{folder}/engine.sock"},
+            poll={"at_rest": "30s"},
+        )
+        child = Child("-m", "bridge", "-c", str(file), "run", tree=tree)
+        try:
+            child.wait_for(lambda: vault.requests >= paths)
+            yield child
+            # A bridge that has stopped working would be cheap too.
+            before = vault.requests
+            child.wait_for(lambda: vault.requests > before, timeout=60)
+        finally:
+            child.stop()
+
+
+def idle_minute(paths: int, commit: str) -> Iterator[Figure]:
+    """Measure both bridges at the same time, so that they meet the same load."""
+    with checkout(commit) as earlier, _bridge(earlier, paths) as old, _bridge(ROOT, paths) as new:
+        time.sleep(START)
+        old_before, new_before = old.cpu, new.cpu
+        time.sleep(LONGEST_REUSE)
+        minutes = LONGEST_REUSE / 60
+        yield Figure(
+            what=f"an idle minute, {paths} paths",
+            ours=(new.cpu - new_before) / minutes,
+            unit="CPU-s",
+            limit=0.333,
+            control=f"at {commit}",
+            theirs=(old.cpu - old_before) / minutes,
+        )
+
+
+def main() -> None:
+    """Measure, and print the table."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--paths", type=int, default=5000)
+    parser.add_argument(
+        "--against", default=RELEASES["0.6.0"], metavar="COMMIT", help="default: 0.6.0"
+    )
+    given = parser.parse_args()
+    print_table(idle_minute(given.paths, given.against))
+
+
+if __name__ == "__main__":
+    main()
