@@ -21,6 +21,8 @@ PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
 	tests/unit/operate/test_from_vault.py
 HOUSE := tests/house $(CORE)
+# The long part of the table of ordinary days. `make test` plays the rest.
+ALL_PAIRS := tests/days/test_days.py
 # What a plain `pytest` selects. An option -m replaces the one in pyproject.toml, so it repeats this.
 SHORT := not acceptance and not engines and not delivery and not backends
 
@@ -81,12 +83,12 @@ skip-notice:
 		"The tests on a real swarm, which cover most main features, will be skipped: $$why." \
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
-test: skip-notice needs-test ## Run that, the slower unit tests, and each main feature once on real servers; about five minutes
+test: skip-notice needs-test ## Run that, the slower unit tests, chosen ordinary days, and each main feature once on real servers; about five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-tests types $(if $(COVERAGE),house)
 
 main-tests: needs-test collected
-	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model --ignore tests/days \
+	$(PYTEST) -n 5 $(if $(COVERAGE),$(HOUSE:%=--ignore %)) --ignore tests/model --ignore $(ALL_PAIRS) \
 		-m "main_feature or ($(SHORT) and not servers$(if $(COVERAGE),, and not simulation))"
 
 test-simulations: $(STAMP) ## Run the unit tests of many whole cycles, which `make test` includes only with COVERAGE=yes
@@ -124,8 +126,8 @@ house: needs-house ## Check the complexity of the code, and the branch coverage 
 	@$(BIN)/coverage combine --quiet
 	@$(BIN)/python -m tests.house.branches
 
-test-models: $(STAMP) ## Check the invariants and the table of ordinary days on fake servers
-	$(PYTEST) -n auto tests/model tests/days
+test-models: $(STAMP) ## Check the invariants and the other ordinary days on fake servers
+	$(PYTEST) -n auto tests/model $(ALL_PAIRS)
 
 test-delivery: needs-delivery recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
 	$(PYTEST) -m "delivery and not acceptance and not main_feature"

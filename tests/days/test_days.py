@@ -1,27 +1,14 @@
-"""The rows of each commit."""
+"""The rows that cover all pairs of values; `make test-models` plays them."""
 
 from itertools import islice
 
 import pytest
 
 from tests.days.accepted import ACCEPTED, unaccepted
-from tests.days.cases import CASES
 from tests.days.day import play
-from tests.days.judge import breaches
 from tests.days.rows import Row, covering_all_pairs, drawn, pairs_in
 
 PAIRS = covering_all_pairs()
-
-
-@pytest.mark.parametrize("name", CASES.values())
-def test_a_case_keeps_the_promises(name):
-    row = Row.named(name)
-    record = play(row, checks_reuse=True)
-    # Only these cases need an exception, so that none can hide a fault in the others.
-    is_exception = row.neighbour == "broken" or (row.value, row.event) == ("wrong", "deploys")
-    is_exception |= row.faults >= 3
-    broken = unaccepted(record) if is_exception else breaches(record)
-    assert not broken, "\n".join(record.timeline)
 
 
 @pytest.mark.parametrize("row", PAIRS, ids=str)
