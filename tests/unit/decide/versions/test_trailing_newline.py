@@ -15,7 +15,7 @@ def newest(shop):
     return shop.look().mirrors_of("default", "db")[0]
 
 
-@pytest.mark.parametrize("retained", [1, 5])
+@pytest.mark.parametrize("retained", [1, pytest.param(5, marks=pytest.mark.simulation)])
 @pytest.mark.parametrize("files", [(), ("user", "password")])
 @pytest.mark.parametrize(("before", "after"), list(permutations(["", "\n", "\r\n"], 2)))
 def test_it_replaces_nothing_and_keeps_the_age(files, before, after, retained):
