@@ -30,7 +30,7 @@ SHORT := not acceptance and not engines and not delivery and not backends
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-tests test-simulations test-servers collected unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -41,7 +41,7 @@ help:
 	@$(call group,Try the bridge,demo demo-in-docker playground)
 	@$(call group,One check at a time,lint types types-macos contracts unit house)
 	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault test-python)
-	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models days acceptance chaos bench)
+	@$(call group,Long tests and measurements,test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
 	@$(call group,Build and release,image release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
 
@@ -231,6 +231,14 @@ COUNT ?= 1000
 ROWS ?=
 days: $(STAMP) ## Play COUNT ordinary days, drawn from SEED, on fake servers; ROWS="wrong,deploys" plays those instead
 	@$(BIN)/python -m tests.days --seed $(SEED) --count $(COUNT) $(ROWS)
+
+CHANGES ?= 40
+ONLY ?=
+# The planted switches would distort the instructions that test_growth.py counts.
+ON_MUTANTS ?= tests/unit tests/days --ignore $(ALL_PAIRS) --ignore tests/unit/test_growth.py
+mutants: $(STAMP) ## Draw CHANGES faults in the rules for rollouts from SEED, and say which ones `make test` catches without servers; ONLY="3 7" tries those again
+	@$(BIN)/python -m tests.mutants --seed $(SEED) --count $(CHANGES) --only $(ONLY) -- \
+		$(ON_MUTANTS) -m "$(SHORT) and not simulation"
 
 PARTS ?=
 # `make bench scale` would run all parts before it misses the target `scale`.

@@ -1,0 +1,1 @@
+"""Measures whether the everyday tests notice a broken rule."""
