@@ -128,6 +128,25 @@ def test_newer_version_does_not_queue_behind_a_task_without_a_node(back, running
     assert sent(plan) == ([["db_v3"]] if is_sent else [])
 
 
+def test_newer_version_does_not_queue_while_the_only_placed_task_is_starting():
+    api = service_of("api")
+    tasks = [
+        task_of(api, "db_v2", state="starting"),
+        task_of(api, "db_v2", number=2, state="pending", error=NO_NODE),
+    ]
+    blocked = mark(reason=Reason.CANNOT_BE_SCHEDULED)
+    plan = plan_of(DESIRED, world_with(GOOD, blocked, {}, on="db_v2", tasks=tasks, desired_tasks=2))
+    assert (sent(plan), reasons(plan.holds)) == ([], [Reason.CANNOT_BE_SCHEDULED])
+
+
+def test_destroyed_version_is_reported_as_such_even_if_it_has_failed_elsewhere():
+    services = [service_of("api", "db_v1"), service_of("web", "db_v1")]
+    secrets = versions("db", GOOD, quarantine(By.FAILURE))
+    world = world_of(document(2, destroyed=True), secrets, services)
+    holds = plan_of(desired_of("api", "web"), world).holds
+    assert reasons(hold for hold in holds if hold.service == "web") == [Reason.VERSION_DESTROYED]
+
+
 @pytest.mark.parametrize(("age", "is_sent"), [(5.0, False), (61.0, True)])
 def test_update_waits_a_minute_for_a_new_credential_that_could_share_it(age, is_sent):
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api", path=KEY)])

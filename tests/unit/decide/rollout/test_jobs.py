@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.decide.preview.forecast import foresee
+from bridge.decide.rollout.jobs import left_at_zero
 from bridge.decide.rollout.records import closed_at
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import RollService
@@ -233,3 +234,10 @@ def test_closed_at_is_the_end_of_the_second_of_a_bake(untried, expected):
     record = RollRecord(before=(), index=1, at=done, done=done, untried=untried)
     version = scene(labels={RECORD: record.write()})[1].swarm.mirror_by_id["id-db_v1"]
     assert closed_at(SimpleNamespace(service=MIGRATE, versions=[version])) == expected
+
+
+@pytest.mark.parametrize(("concurrent", "is_at_zero"), [(0, True), (1, False)])
+def test_a_job_with_completions_is_at_zero_only_if_it_allows_no_task(concurrent, is_at_zero):
+    job = replace(MIGRATE, completions=1, desired_tasks=concurrent)
+    _, world = scene(job)
+    assert bool(left_at_zero(job, world.swarm)) == is_at_zero

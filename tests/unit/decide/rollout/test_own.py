@@ -23,6 +23,7 @@ from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
     PATH,
+    actions_of,
     after,
     desired_of,
     document,
@@ -82,6 +83,17 @@ def test_own_service_is_rolled_last() -> None:
     (held,) = [hold for hold in plan.holds if hold.service == "bridge"]
     assert held.reason == Reason.WAITING_FOR_TURN
     assert held.message == "it is the bridge's own service, and comes after api"
+
+
+def test_without_waves_a_stuck_service_keeps_no_shared_secret_from_the_own_one() -> None:
+    own, api = service_of("bridge", "db_v1"), service_of("api", "db_v1")
+    secrets = [secret_of(1, labels={GOOD: "t"}), secret_of(2)]
+    tasks = [task_of(own, "db_v1", container="c1"), task_of(api, "db_v1")]
+    world = world_of(document(2), secrets, [own, api], tasks, container="c1")
+    desired = desired_of("bridge", "api")
+    (update,) = actions_of(plan_of(desired, world), RollService)
+    refused = {action_key(update): Backoff(tries=3, until=NOW + 60, message="refused")}
+    assert rolls(plan_of(desired, world, Memory(backoffs=refused))) == ["bridge"]
 
 
 def test_own_service_waits_for_a_rollout_in_flight() -> None:

@@ -257,3 +257,14 @@ def test_a_version_gets_another_try_if_the_cure_of_an_unhealthy_service_may_be_w
     db = versions("db", GOOD, {"vault-bridge.roll.id-api": record.write()})
     (note,) = actions_of(plan_for(db, versions("key", *keys), "db_v2", "key_v1", **DIED), Annotate)
     assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == by
+
+
+def test_the_replacement_of_a_dead_credential_joins_the_open_rollout():
+    secrets = [generation_secret(1), generation_secret(2, good=False)]
+    secrets += versions("key", GOOD, rolled("key_v1"))
+    api, lives = service_of("api", "db_v1", "key_v2", **DIED), {ROLE: LIVES, KEY: document(2)}
+    world = leased_world(secrets, [api], {"db_v1": seen(Gone())}, lives=lives)
+    desired = desired_of(secrets=[wanted("key", "api", path=KEY), leased("api")])
+    plan = plan_of(desired, without_tasks(world), CONFIRMED)
+    assert sent(plan) == [["db_v2"]]
+    assert not any(note.drop for note in actions_of(plan, Annotate) if note.secret == "key")

@@ -7,10 +7,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
+from bridge.decide.services.trials import trials_of
 from bridge.decide.services.workers import longest_run, runs_of, usual_run
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate, WakeUpdater
-from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.memory import Memory, Trial
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.ended_tasks import with_ends_dated
 from bridge.model.swarm.service import UpdateState
@@ -261,3 +262,11 @@ def test_the_wait_for_its_delay_is_no_part_of_a_run():
 def test_a_first_run_that_outlasts_the_delay_counts_in_full():
     swarm = world(ran_once(70), None, replace(TIMER, restart_delay=60.0)).swarm
     assert longest_run(swarm.services[0], swarm) == 70
+
+
+@pytest.mark.parametrize(("tasks", "seconds"), [(ran_once(), 1), (ran_once()[1:], 0)])
+def test_a_timers_delay_counts_towards_a_trial_only_after_a_run(tasks, seconds):
+    key = (API.id, "id-db_v2")
+    memory = Memory(trials={key: Trial(looked=NOW - 1)})
+    context = Context(DESIRED, rolling(tasks, 2.0, TIMER), memory, NOW)
+    assert trials_of(context)[key].current == seconds

@@ -1,0 +1,71 @@
+"""When a wait ends, and when the bridge decides again."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.decide.next_cycle.remember import remember
+from bridge.model.configuration.desired import Rollout
+from bridge.model.cycle.memory import Memory
+from bridge.model.reasons import State
+from bridge.model.swarm.service import UpdateState
+from bridge.model.swarm.task_history import TaskHistory
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import WAS_UP
+from tests.support.builders import NOW, desired_of, document, plan_of, service_of, task_of, world_of
+from tests.support.one_service import OneService
+from tests.unit.decide.rollout.candidate_scenes import GOOD, MOVES, rolled, sent, versions
+
+DESIRED = desired_of("api")
+
+
+def test_settling_ends_at_the_announced_time():
+    desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
+    world = world_of(document(2), versions("db", GOOD, {}), [service_of("api", "db_v1")])
+    memory = remember(desired, Memory(), world, (), NOW)
+    (hold,) = plan_of(desired, world, memory).holds
+    assert sent(plan_of(desired, world, memory, hold.until)) == [["db_v2"]]
+
+
+@pytest.mark.parametrize(("ago", "state"), [(5, State.ROLLING), (5000, State.DEGRADED)])
+def test_a_task_that_scaling_adds_gets_its_time_long_after_the_last_update(ago, state):
+    api = service_of("api", "db_v1", update_started=NOW - 9000)
+    before = world_of(document(1), versions("db", GOOD), [api])
+    memory = remember(DESIRED, Memory(), before, (), NOW - 8000)
+    api = replace(api, desired_tasks=2, scaled=True, written=NOW - ago)
+    tasks = [task_of(api, "db_v1"), task_of(api, "db_v1", number=2, state="starting")]
+    world = world_of(document(1), versions("db", GOOD), [api], tasks)
+    assert plan_of(DESIRED, world, memory).conditions[0].state == state
+
+
+@pytest.mark.parametrize(("other_task", "is_down"), [("running", False), ("shutdown", True)])
+def test_a_late_start_is_an_outage_only_if_no_task_runs(other_task, is_down):
+    api = service_of("api", "db_v2", **MOVES | {"desired_tasks": 2})
+    overdue = {WAS_UP + api.id: f"{timestamp(NOW - 70)} {timestamp(NOW - 10)}"}
+    tasks = [
+        task_of(api, "db_v1", state=other_task, desired_state=other_task),
+        task_of(api, "db_v2", number=2, state="starting"),
+    ]
+    world = world_of(document(2), versions("db", GOOD, rolled("db_v1") | overdue), [api], tasks)
+    plan = plan_of(DESIRED, world)
+    assert bool(plan.rollouts["api"].down_after) == is_down
+    assert bool(plan.conditions[0].services[0].hidden_failure) == is_down
+
+
+def test_a_starting_task_is_no_outage_though_swarm_reports_completion():
+    api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
+    tasks = [task_of(api, "db_v2", state="starting")]
+    was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
+    world = world_of(document(2), versions("db", GOOD, rolled("db_v1") | was_up), [api], tasks)
+    assert not plan_of(DESIRED, world).rollouts["api"].down_after
+
+
+def test_a_due_try_looks_for_its_moment_every_second(monkeypatch):
+    monkeypatch.setattr(TaskHistory, "is_between_attempts", lambda *_: False)
+    shop = OneService()
+    shop.swarm.rejected |= {"db1", "db2"}
+    shop.vault.write("db", "db2")
+    shop.seconds_pass(60)
+    for _ in range(5):
+        shop.seconds_pass(1)
+        assert shop.plan.wake_at <= shop.clock() + 1
