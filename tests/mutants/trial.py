@@ -33,7 +33,7 @@ def pytest_runtestloop(session):
     print(f"Running {len(_tests)} tests on the unchanged code ...", flush=True)
     failed, affected = _in_fork(_run_unchanged)
     if failed:
-        pytest.exit(f"{failed} fails on the unchanged code; correct that first", returncode=1)
+        pytest.exit(f"{failed} fails on the unchanged code; run it with pytest", returncode=1)
     draw = json.loads(Path(DRAW).read_text())
     caught = 0
     for number, description in draw:

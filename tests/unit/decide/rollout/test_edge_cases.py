@@ -26,6 +26,7 @@ from tests.support.builders import (
     desired_of,
     document,
     plan_of,
+    reference,
     secret_of,
     service_of,
     task_of,
@@ -137,6 +138,13 @@ def test_newer_version_does_not_queue_while_the_only_placed_task_is_starting():
     blocked = mark(reason=Reason.CANNOT_BE_SCHEDULED)
     plan = plan_of(DESIRED, world_with(GOOD, blocked, {}, on="db_v2", tasks=tasks, desired_tasks=2))
     assert (sent(plan), reasons(plan.holds)) == ([], [Reason.CANNOT_BE_SCHEDULED])
+
+
+def test_removed_alias_of_an_existing_version_is_named_while_its_repair_is_held():
+    alias = replace(reference("db_v1"), docker_id="id-removed", secret_name="db_alias")
+    damped = Memory(rolls={("id-api", "id-db_v1"): (NOW - 6, NOW - 5)})
+    plan = plan_of(DESIRED, world_with(GOOD, references=(alias,)), damped)
+    assert "the removed Docker secret db_alias" in plan.conditions[0].message
 
 
 def test_destroyed_version_is_reported_as_such_even_if_it_has_failed_elsewhere():
