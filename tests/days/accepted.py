@@ -48,6 +48,11 @@ def _others_restart_doomed_tasks(record):
     return row.faults > 0 and (record.writes or row.neighbour.startswith("second-key"))
 
 
+def _deploys_cut_two_secrets_short(record):
+    row = record.row
+    return (row.check, row.event, row.neighbour) == ("slow-start", "deploys", "second-key-revoked")
+
+
 def _updates_take_minutes(record):
     row = record.row
     return row.check == "slow-start" or row.update == "monitor-180s" or bool(record.failures)
@@ -84,6 +89,11 @@ ACCEPTED = (
         "A deploy, `--force` or another secret replaces a task before it has failed.",
         _others_restart_doomed_tasks,
         {"no harm": 420},
+    ),
+    Accepted(
+        "Deploys come faster than a task starts, so two secrets get their aliases in turn.",
+        _deploys_cut_two_secrets_short,
+        {"no harm": 900},
     ),
     Accepted(
         "Slow updates take turns, and a failure delays `unused` or the next credential.",
