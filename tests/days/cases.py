@@ -24,5 +24,8 @@ CASES = {
         "3-tasks,start-first,3-attempts,check-30-10-10,unhealthy,leak,wrong,broken,away-2m,forces"
     ),
     "a release hides no outage": "rollback,slow-start,unhealthy,revoked,release,forces",
+    "a deploy does not make a broken service healthy": (
+        "global,rollback,3-attempts,check-30-30-3,one-probe,pool,leak,broken,deploys,during,forces"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

@@ -151,9 +151,8 @@ def report_still_down(rollout: ServiceRollout) -> None:
                 reason, message = Reason.SERVICE_UNHEALTHY, "its tasks have failed, and none is up"
                 rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
         return
+    _report_wait_without_tasks(rollout)
     has_old_task = any(task.running for task in rollout.observed.tasks)
-    if not has_old_task:
-        _report_wait_without_tasks(rollout)
     for change in status.changes:
         if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
             continue
@@ -174,6 +173,8 @@ def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
 
     That update's tasks may be starting in vain, on a value that the rotation has revoked.
     """
+    if any(task.running for task in rollout.observed.tasks):
+        return
     for hold in rollout.holds:
         wanted = rollout.bindings[hold.secret].wanted
         if hold.reason != Reason.SERVICE_BUSY or wanted is None or wanted.good:

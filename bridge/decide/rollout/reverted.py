@@ -156,6 +156,8 @@ def _judge_trial(rollout: ServiceRollout, change: SecretChange) -> None:
         return
     if version.has_a_try_left(service.id):
         return  # without its record, a suspect would count as having had its one try
+    if change.was_unhealthy and not rollout.has_stayed_up:
+        return  # only the record still shows that the service failed before this version
     why = f"a deploy has sent {service.name} back to the alias"
     records.start_over(rollout, version, Reason.SUPERSEDED, why)
 
