@@ -27,5 +27,6 @@ CASES = {
     "a deploy does not make a broken service healthy": (
         "global,rollback,3-attempts,check-30-30-3,one-probe,pool,leak,broken,deploys,during,forces"
     ),
+    "a failing restart holds no version": "3-tasks,check-10-5-3,pool,revoked,force",
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }
