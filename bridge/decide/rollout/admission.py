@@ -455,7 +455,7 @@ def _one_candidate_at_a_time(case: _Case) -> Iterator[Hold]:
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_all_but(rollbacks, rollout, message)
-    elif cures and not _was_down_before(rollout):
+    elif cures and not _fails_anyway(rollout):
         message = f"waits until {_docker_names(rollout, cures)} is replaced"
         yield from _hold_all_but(cures, rollout, message)
     elif not cures and _has_unproven_update(rollout):
@@ -473,12 +473,14 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
         yield binding.held(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _was_down_before(rollout: ServiceRollout) -> bool:
-    """Return whether the service lacked tasks before its open rollout, and still does.
+def _fails_anyway(rollout: ServiceRollout) -> bool:
+    """Return whether the service lacks tasks for another cause than its open rollout.
 
     Any of its secrets may then be the cause, or several, so all changes share the next update.
     """
     status = rollout.status
+    if failed_release_of(rollout):
+        return True  # `retry` lets only one update pass that gate
     return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
 
 
