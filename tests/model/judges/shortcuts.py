@@ -9,6 +9,7 @@ from typing import Any
 
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import Asked
+from bridge.decide.next_cycle.cadence import LONGEST_REUSE
 from bridge.decide.next_cycle.remember import remember
 from bridge.decide.reuse.inputs import changed_inputs, changes_everything
 from bridge.decide.reuse.planner import Planner
@@ -78,7 +79,7 @@ class CheckedPlanner(Planner):
         """Check the plan that would be reused at the last moment, if nothing changed until then."""
         results = (*self._results.values(), *self._times.values())
         deadline = min((result.valid_until for result in results), default=now)
-        later = min(deadline - 0.001, now + WHOLE)
+        later = min(deadline - 0.001, now + LONGEST_REUSE + WHOLE)
         if self._inputs is None or later <= now:
             return
         inputs = replace(self._inputs, memory=memory, now=later)
