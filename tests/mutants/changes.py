@@ -100,11 +100,14 @@ def planted(tree, changes):
     """Return a module's source with a switch for each of its changes, which come by number."""
     # `deepcopy` takes a node from its memo, if it finds it there, and so replaces it.
     switched = {}
+    conditions = {node.test for node in ast.walk(tree) if isinstance(node, ast.If)}
     inner_first = sorted(changes, key=lambda number: len(ast.unparse(changes[number].formula)))
     for number in inner_first:
         change = changes[number]
         before = ast.unparse(deepcopy(change.formula, dict(switched)))
         after = ast.unparse(deepcopy(change.formula, {id(change.before): change.after}))
+        if change.formula in conditions:  # None and False are then no difference
+            before, after = f"bool({before})", f"bool({after})"
         if any(isinstance(node, ast.NamedExpr) for node in ast.walk(change.formula)):
             # A lambda would keep the assigned name to itself.
             source = f"({after}) if {_SWITCHES}.is_on({number}) else ({before})"
