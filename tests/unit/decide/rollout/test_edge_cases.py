@@ -16,8 +16,10 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import By
-from bridge.model.stored.requests import Pause
+from bridge.model.stored.requests import Do, OperatorRequest, Pause
 from bridge.model.swarm.service import UpdateState
+from bridge.model.swarm.view import Unread
+from bridge.model.versions.labels import ASKED
 from tests.support.builders import (
     NOW,
     PATH,
@@ -140,6 +142,13 @@ def test_newer_version_does_not_queue_while_the_only_placed_task_is_starting():
     assert (sent(plan), reasons(plan.holds)) == ([], [Reason.CANNOT_BE_SCHEDULED])
 
 
+def test_removed_alias_is_replaced_by_its_version_beside_an_unhealthy_service():
+    alias = replace(reference("db_v1"), docker_id="id-removed", secret_name="db_alias")
+    services = [service_of("api"), service_of("web", references=(alias,))]
+    world = world_of(document(1), versions("db", quarantine(By.SERVICE)), services)
+    assert sent(plan_of(desired_of("web"), world)) == [["db_v1"]]
+
+
 def test_removed_alias_of_an_existing_version_is_named_while_its_repair_is_held():
     alias = replace(reference("db_v1"), docker_id="id-removed", secret_name="db_alias")
     damped = Memory(rolls={("id-api", "id-db_v1"): (NOW - 6, NOW - 5)})
@@ -258,3 +267,12 @@ def test_blocked_version_that_swarm_rolled_back_gets_no_verdict():
     plan = plan_of(DESIRED, world)
     assert Reason.ROLL_FAILED not in reasons(actions_of(plan, Annotate))
     assert reasons(plan.holds) == [Reason.IMAGE_MISSING]
+
+
+@pytest.mark.parametrize(
+    "unread", [(), (Unread("service", "id-strange", "strange", error="KeyError"),)]
+)
+def test_command_is_done_only_if_every_service_could_be_read(unread):
+    world = world_with(GOOD | {ASKED: OperatorRequest(do=Do.RETRY, at="t").write()})
+    plan = plan_of(DESIRED, replace(world, swarm=replace(world.swarm, unread=unread)))
+    assert any(ASKED in note.drop for note in actions_of(plan, Annotate)) == (not unread)

@@ -241,3 +241,18 @@ def test_a_job_with_completions_is_at_zero_only_if_it_allows_no_task(concurrent,
     job = replace(MIGRATE, completions=1, desired_tasks=concurrent)
     _, world = scene(job)
     assert bool(left_at_zero(job, world.swarm)) == is_at_zero
+
+
+@pytest.mark.parametrize(
+    ("job", "command"),
+    [(MIGRATE, "update --detach --force --replicas 1 migrate"), (REPLICATED_JOB, "scale")],
+)
+def test_a_job_that_no_deploy_starts_gets_the_command_that_runs_it(job, command):
+    assert f"docker service {command}" in shown(plan_of(*scene(replace(job, stack=""))))
+
+
+def test_a_failed_job_that_is_held_shows_both_its_error_and_its_hold():
+    condition = held(MIGRATE, Rollout(), state="failed", error="task: non-zero exit (7)")
+    assert (condition.state, condition.reason) == (State.DEGRADED, Reason.WOULD_RERUN)
+    assert "code 7" in condition.message
+    assert "on_finished_job" in condition.message

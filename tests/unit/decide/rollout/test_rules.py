@@ -13,7 +13,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord
+from bridge.model.stored.marks import Blocked, By, Quarantine, RollRecord, Tries
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
@@ -268,3 +268,37 @@ def test_the_replacement_of_a_dead_credential_joins_the_open_rollout():
     plan = plan_of(desired, without_tasks(world), CONFIRMED)
     assert sent(plan) == [["db_v2"]]
     assert not any(note.drop for note in actions_of(plan, Annotate) if note.secret == "key")
+
+
+def test_the_replacements_of_two_dead_credentials_wait_for_the_longer_damping():
+    names = ("db", "key")
+    secrets = [generation_secret(number, name=name) for name in names for number in (1, 2)]
+    dead = {f"{name}_v1": seen(Gone()) for name in names}
+    world = leased_world(secrets, [service_of("api", *dead)], dead)
+    desired = desired_of(secrets=[leased("api", name=name) for name in names])
+    memory = Memory(
+        vanished={f"id-{name}": NOW - 5 for name in dead},
+        rolls={
+            ("id-api", "id-db_v2"): (NOW - 30, NOW - 20),
+            ("id-api", "id-key_v2"): (NOW - 30, NOW - 5),
+        },
+    )
+    plan = plan_of(desired, world, memory)
+    assert (sent(plan), [hold.until for hold in plan.holds]) == ([], [NOW + 5] * 2)
+    assert sent(plan_of(desired, world, memory, NOW + 5)) == [["db_v2", "key_v2"]]
+
+
+@pytest.mark.parametrize(
+    ("is_late", "reason"), [(True, Reason.TRIED_ALONE), (False, Reason.NEW_VERSION)]
+)
+def test_a_verdict_that_was_withdrawn_late_still_protects_healthy_services(is_late, reason):
+    tries = Tries(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
+    world = suspected_by_api(second=quarantine(By.SERVICE, tries=tries))
+    assert reason_of_web(without_tasks(world)) == reason
+
+
+@pytest.mark.parametrize(("former", "in_flight"), [(GOOD, False), (quarantine(By.FAILURE), True)])
+def test_an_update_without_a_record_takes_a_place_only_if_it_leaves_a_failure(former, in_flight):
+    api = service_of("api", "db_v1", previous=frozenset({"id-db_v2"}), **MOVES)
+    plan = plan_of(desired_of("api"), world_of(document(2), versions("db", GOOD, former), [api]))
+    assert plan.rollouts["api"].in_flight == in_flight

@@ -310,3 +310,10 @@ def test_check_names_adopt_for_a_hand_made_secret_that_has_the_target() -> None:
     assert hold
     message = hold_message(hold, secret, files, service, swarm)
     assert "`vault-bridge adopt db --pattern db-2024`" in message
+
+
+def test_a_target_for_one_of_several_files_must_name_its_file() -> None:
+    api = service_of("api")
+    swarm = world_of(document(1), [], [api]).swarm
+    files = files_of(api, "db", (FileFields("x"),), set(), swarm, named=("user", "ca"))
+    assert files.hold.reason == Reason.FIELD_MISSING

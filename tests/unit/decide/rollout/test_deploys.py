@@ -1,0 +1,38 @@
+"""A service that a deploy has sent back waits on the alias only for a switch that can come."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import Rollout
+from bridge.model.stored.alias import alias_labels
+from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.by_version import by_version
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import ROLL
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    plan_of,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+from tests.unit.decide.rollout.candidate_scenes import GOOD, rolled, versions
+from tests.unit.decide.rollout.rollout_scenes import rolls
+
+
+@pytest.mark.parametrize(("state", "updated"), [("running", []), ("starting", ["api"])])
+def test_it_waits_for_an_unhealthy_neighbour_only_once_that_has_its_tasks(state, updated):
+    api, web = service_of("api", "db"), service_of("web", "db_v2")
+    repair = RollRecord(before=(), index=9, at=timestamp(NOW - 5), unhealthy=True)
+    labels = rolled("db_v1", index=5, done=timestamp(NOW - 20)) | {ROLL + web.id: repair.write()}
+    alias = DockerSecret("id-db", "db", NOW - 900, alias_labels("default", "db", "", "id-db_v1"))
+    tasks = [task_of(api, "db"), task_of(web, "db_v2", state=state)]
+    world = world_of(document(2), [*versions("db", GOOD, labels), alias], [api, web], tasks)
+    secret = replace(wanted("db", "api", "web"), aliases=(("", "db"),))
+    desired = desired_of(secrets=[secret], rollout=Rollout(max_in_flight=2))
+    assert rolls(plan_of(desired, replace(world, swarm=by_version(world.swarm)))) == updated
