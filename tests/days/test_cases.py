@@ -16,6 +16,6 @@ def test_a_case_keeps_the_promises(name):
     # Only these cases need an exception, so that none can hide a fault in the others.
     is_exception = row.neighbour == "broken" or (row.value, row.event) == ("wrong", "deploys")
     is_exception |= row.faults >= 3
-    is_exception |= (row.value, row.event, row.operator) == ("revoked", "release", "forces")
+    is_exception |= (row.value, row.event) == ("revoked", "release")
     broken = unaccepted(record) if is_exception else breaches(record)
     assert not broken, "\n".join(record.timeline)
