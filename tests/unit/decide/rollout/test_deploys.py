@@ -25,14 +25,26 @@ from tests.unit.decide.rollout.candidate_scenes import GOOD, rolled, versions
 from tests.unit.decide.rollout.rollout_scenes import rolls
 
 
-@pytest.mark.parametrize(("state", "updated"), [("running", []), ("starting", ["api"])])
-def test_it_waits_for_an_unhealthy_neighbour_only_once_that_has_its_tasks(state, updated):
+def updates(neighbours_state, own_tasks=None):
+    """``api`` has proved db_v2 and is back on the alias; ``web`` was unhealthy before db_v2."""
     api, web = service_of("api", "db"), service_of("web", "db_v2")
     repair = RollRecord(before=(), index=9, at=timestamp(NOW - 5), unhealthy=True)
     labels = rolled("db_v1", index=5, done=timestamp(NOW - 20)) | {ROLL + web.id: repair.write()}
     alias = DockerSecret("id-db", "db", NOW - 900, alias_labels("default", "db", "", "id-db_v1"))
-    tasks = [task_of(api, "db"), task_of(web, "db_v2", state=state)]
+    tasks = own_tasks or [task_of(api, "db")]
+    tasks = [*tasks, task_of(web, "db_v2", state=neighbours_state)]
     world = world_of(document(2), [*versions("db", GOOD, labels), alias], [api, web], tasks)
     secret = replace(wanted("db", "api", "web"), aliases=(("", "db"),))
     desired = desired_of(secrets=[secret], rollout=Rollout(max_in_flight=2))
-    assert rolls(plan_of(desired, replace(world, swarm=by_version(world.swarm)))) == updated
+    return rolls(plan_of(desired, replace(world, swarm=by_version(world.swarm))))
+
+
+@pytest.mark.parametrize(("state", "updated"), [("running", []), ("starting", ["api"])])
+def test_it_waits_for_an_unhealthy_neighbour_only_once_that_has_its_tasks(state, updated):
+    assert updates(state) == updated
+
+
+def test_it_does_not_wait_while_its_own_tasks_fail():
+    failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
+    task = task_of(service_of("api"), "db", slot=1, created=NOW - 3, seen=NOW - 1, **failed)
+    assert updates("running", [task]) == ["api"]

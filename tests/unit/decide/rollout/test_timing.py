@@ -69,3 +69,13 @@ def test_a_due_try_looks_for_its_moment_every_second(monkeypatch):
     for _ in range(5):
         shop.seconds_pass(1)
         assert shop.plan.wake_at <= shop.clock() + 1
+
+
+@pytest.mark.parametrize(("ago", "is_down"), [(5, True), (50, False)])
+def test_a_running_update_is_an_outage_once_a_task_has_failed_in_it(ago, is_down):
+    api = service_of("api", "db_v2", **MOVES)
+    ended = {"desired_state": "shutdown", "seen": NOW - ago, "written": NOW - ago}
+    tasks = [task_of(api, "db_v2", state="failed", error="task: non-zero exit (1)", **ended)]
+    was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
+    world = world_of(document(2), versions("db", GOOD, was_up), [api], tasks)
+    assert bool(plan_of(DESIRED, world).rollouts["api"].down_after) == is_down
