@@ -6,7 +6,7 @@ import pytest
 
 from bridge.guard import shown
 from bridge.model.configuration.desired import Retain, Rollout
-from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret
+from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret, RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.marks import Blocked, By, Quarantine, aside_label
@@ -186,3 +186,13 @@ def test_a_latecomer_that_fails_may_return_to_the_version_it_kept(former, is_set
     ]
     plan = plan_of(desired_of("old"), world_of(document(2), secrets, [old], [crashed]))
     assert (aside_label(old.id) in marks(plan)) == is_set_aside
+
+
+def test_a_block_keeps_no_repair_from_a_service_that_starts_no_task():
+    _, second = blocked_on_the_second()
+    old = service_of("old", "db_v1", constraints=ON_GONE)  # that Docker secret was removed
+    block = {labels.BLOCKED + old.id: second[labels.BLOCKED + old.id]}
+    secrets = [secret_of(2, labels=GOOD | block)]
+    world = world_of(document(2), secrets, [old], [pending(old, "db_v1")], all_nodes=NODES)
+    plan = plan_of(desired_of("old"), world)
+    assert [roll.service_name for roll in actions_of(plan, RollService)] == ["old"]
