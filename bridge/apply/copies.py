@@ -51,8 +51,9 @@ class CopyingSwarm:
             if view.copies != self._view.copies:
                 copies = latest_copies([view.copies]).values()
                 self._in_state = grouped((copy.labels.get(SECRET, ""), copy) for copy in copies)
-            self._view = view
-            self._follow_keepers()
+            before, self._view = self._view, view
+            if _inputs_of_keepers(view) != _inputs_of_keepers(before):
+                self._follow_keepers()
         if view.blind:
             return []  # a Docker secret that is not understood may be a keeper, or a version
         return [*(note for notes in self._due.values() for note in notes), *self._state_notes()]
@@ -235,3 +236,7 @@ class CopyingSwarm:
 
 def _labels(raw: Json) -> dict[str, str]:
     return raw["Spec"].get("Labels") or {}
+
+
+def _inputs_of_keepers(view: SwarmView) -> tuple[object, ...]:
+    return view.secrets, view.mirrors, view.services, view.copies

@@ -37,7 +37,7 @@ LONGEST_POSTPONEMENT = 30.0
 SHORTEST_REUSE, LONGEST_REUSE = 60.0, 600.0
 """Least and most seconds until everything is decided anew, as a precaution."""
 
-PRECAUTION_SHARE = 1 / 500
+PRECAUTION_SHARE = 1 / 1000
 """The share of the time that this precaution takes, within those limits."""
 
 

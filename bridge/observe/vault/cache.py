@@ -41,6 +41,7 @@ class VaultAnswers:
         self.down: Unreadable | None = None
         self.retry_after = 0.0
         self._sources, self._followed = sources, frozenset(sources)
+        self._unanswered = dict.fromkeys(sources, NOT_YET)
         self._answers: dict[Source, Document | Unreadable] = {}
         self._sent_at: dict[Source, float] = {}
         self._not_before: dict[Source, float] = {}
@@ -72,6 +73,7 @@ class VaultAnswers:
         """Change the sources; the answers for remaining ones are kept."""
         removed = self._followed.difference(sources)
         self._sources, self._followed, self._cached_view = sources, frozenset(sources), None
+        self._unanswered = dict.fromkeys(sources, NOT_YET)
         for source in removed:
             self._answers.pop(source, None)
             self._sent_at.pop(source, None)
@@ -172,10 +174,12 @@ class VaultAnswers:
         return self._cached_view[1]
 
     def _build_view(self, ahead: float, retry_at: float | None) -> VaultView:
-        down, answers = self.down, self._answers
+        down = self.down
+        # A merge reuses the keys' hashes, which cost more than the rest of an idle cycle.
+        answers = dict.fromkeys(self._unanswered, down) if down else self._answers
         return VaultView(
             as_of=self._latest_sent_at + ahead,
-            paths={source: down or answers.get(source, NOT_YET) for source in self._sources},
+            paths={**self._unanswered, **answers},
             again=retry_at,
             asked={} if down else {source: at + ahead for source, at in self._sent_at.items()},
         )

@@ -284,7 +284,7 @@ def test_remembered_times_shift_when_the_wall_clock_is_set(scene: _Scene) -> Non
     assert scene.vault.asked == reads
 
 
-@pytest.mark.parametrize(("took", "minutes"), [(0.0, 1), (0.45, 4), (5.0, 10)])
+@pytest.mark.parametrize(("took", "minutes"), [(0.0, 1), (0.225, 4), (5.0, 10)])
 def test_full_decisions_are_spaced_by_their_cost(
     scene: _Scene, monkeypatch: pytest.MonkeyPatch, took: float, minutes: int
 ) -> None:
