@@ -32,5 +32,9 @@ CASES = {
         "3-tasks,start-first,3-attempts,check-10-5-3,pool,role,revoked,second-key-revoked,"
         "release,during"
     ),
+    "a lost node hides no outage": "start-first,check-30-30-3,unhealthy,wrong,reboot,after-10s",
+    "a rollback does not make a broken service healthy": (
+        "3-tasks,3-attempts,slow-start,unhealthy,pool-12m,role,broken,deploy,during"
+    ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
 }

@@ -151,7 +151,6 @@ def report_still_down(rollout: ServiceRollout) -> None:
                 reason, message = Reason.SERVICE_UNHEALTHY, "its tasks have failed, and none is up"
                 rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
         return
-    _report_wait_without_tasks(rollout)
     has_old_task = any(task.running for task in rollout.observed.tasks)
     for change in status.changes:
         if outlook_of(rollout, change.secret) != Outlook.ADVANCING:
@@ -166,25 +165,31 @@ def report_still_down(rollout: ServiceRollout) -> None:
                 "it failed before this update, and is not up yet",
             )
             rollout.report(change.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
+    _report_wait_without_tasks(rollout)
 
 
 def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
-    """Report a version that keeps waiting for somebody else's update, while no task is up.
+    """Report a service that has no task while a candidate is on its way, though none has failed.
 
-    That update's tasks may be starting in vain, on a value that the rotation has revoked.
+    Its new tasks may be starting in vain, on a value that is wrong or revoked.
     """
-    if any(task.running for task in rollout.observed.tasks):
+    service = rollout.service
+    if any(task.running and not task.lost for task in rollout.observed.tasks):
         return
-    for hold in rollout.holds:
-        wanted = rollout.bindings[hold.secret].wanted
-        if hold.reason != Reason.SERVICE_BUSY or wanted is None or wanted.good:
+    busy = (hold for hold in rollout.holds if hold.reason == Reason.SERVICE_BUSY)
+    versions = [rollout.bindings[hold.secret].wanted for hold in busy]
+    changes = rollout.status.changes
+    # If the bridge's own update has stopped the last task, ``paging`` knows when the next is due.
+    if not (service.stops_first and any(was_up_at(c.version, service.id) for c in changes)):
+        versions += [change.version for change in changes if not change.was_deferred]
+    for version in versions:
+        if version is None or version.good:
             continue
-        due_at = wanted.created + RECOVERED
+        due_at = version.created + RECOVERED
         rollout.wake.append(due_at)
-        if due_at <= rollout.context.now:
-            reason = Reason.SERVICE_UNHEALTHY
-            message = f"no task is up, and it does not have {wanted.docker_name} yet"
-            rollout.report(hold.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
+        if due_at <= rollout.context.now and outlook_of(rollout, version.secret) != Outlook.STUCK:
+            reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
+            rollout.report(version.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
 
 
 def _has_not_been_up(rollout: ServiceRollout) -> bool:
