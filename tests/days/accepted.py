@@ -108,7 +108,7 @@ ACCEPTED = (
     Accepted(
         "Three independent faults meet.",
         lambda record: record.row.faults >= 3,
-        {"an end": OPERATOR, "no harm": OPERATOR, "advice": OPERATOR},
+        {"an end": OPERATOR, "no harm": OPERATOR},
     ),
 )
 
