@@ -173,23 +173,25 @@ def _report_wait_without_tasks(rollout: ServiceRollout) -> None:
 
     Its new tasks may be starting in vain, on a value that is wrong or revoked.
     """
-    service = rollout.service
     if any(task.running and not task.lost for task in rollout.observed.tasks):
         return
-    busy = (hold for hold in rollout.holds if hold.reason == Reason.SERVICE_BUSY)
-    versions = [rollout.bindings[hold.secret].wanted for hold in busy]
-    changes = rollout.status.changes
-    # If the bridge's own update has stopped the last task, ``paging`` knows when the next is due.
-    if not (service.stops_first and any(was_up_at(c.version, service.id) for c in changes)):
-        versions += [change.version for change in changes if not change.was_deferred]
-    for version in versions:
-        if version is None or version.good:
-            continue
+    for version in _awaited_candidates(rollout):
         due_at = version.created + RECOVERED
         rollout.wake.append(due_at)
         if due_at <= rollout.context.now and outlook_of(rollout, version.secret) != Outlook.STUCK:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
             rollout.report(version.secret, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
+
+
+def _awaited_candidates(rollout: ServiceRollout) -> list[SecretVersion]:
+    """Return the candidates that wait for somebody else's update, or are being rolled out."""
+    service, changes = rollout.service, rollout.status.changes
+    busy = (hold for hold in rollout.holds if hold.reason == Reason.SERVICE_BUSY)
+    versions = [rollout.bindings[hold.secret].wanted for hold in busy]
+    # If the bridge's own update has stopped the last task, ``paging`` knows when the next is due.
+    if not (service.stops_first and any(was_up_at(c.version, service.id) for c in changes)):
+        versions += [change.version for change in changes if not change.was_deferred]
+    return [version for version in versions if version and not version.good]
 
 
 def _has_not_been_up(rollout: ServiceRollout) -> bool:

@@ -591,6 +591,7 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
     container_status = status.get("ContainerStatus") or {}
     node = _text(raw.get("NodeID") or "")
     gone = node_ids is not None and node not in node_ids
+    spec = raw.get("Spec") or {}
     return Task(
         id=_text(raw["ID"]),
         service_id=_text(raw.get("ServiceID") or ""),
@@ -605,7 +606,7 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
         container=_text(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=intern(release_of(raw.get("Spec") or {})),  # many tasks share one
-        force_count=(raw.get("Spec") or {}).get("ForceUpdate") or 0,
+        release=intern(release_of(spec)),  # many tasks share one
+        force_count=spec.get("ForceUpdate", 0),
         created=_seconds(raw.get("CreatedAt")),
     )
