@@ -586,12 +586,12 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
     Args:
         node_ids: Ids of all nodes; None if some are not known.
     """
-    container = (raw.get("Spec") or {}).get("ContainerSpec") or {}
+    spec = raw.get("Spec") or {}
+    container = spec.get("ContainerSpec") or {}
     status = raw["Status"]
     container_status = status.get("ContainerStatus") or {}
     node = _text(raw.get("NodeID") or "")
     gone = node_ids is not None and node not in node_ids
-    spec = raw.get("Spec") or {}
     return Task(
         id=_text(raw["ID"]),
         service_id=_text(raw.get("ServiceID") or ""),
