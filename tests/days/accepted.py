@@ -37,6 +37,11 @@ def _swarm_has_given_up(record):
     return "--force" in record.followed
 
 
+def _awaits_the_next_credential(record):
+    row = record.row
+    return row.is_leased and row.restart == "3-attempts" and row.event in OUTAGES
+
+
 def _release_meets_a_failure(record):
     row = record.row
     is_held = record.helped_at or row.value == "wrong"
@@ -74,6 +79,16 @@ ACCEPTED = (
         "Swarm has used up `max_attempts`, and the bridge restarts nothing without a change.",
         _swarm_has_given_up,
         {"an end": OPERATOR},
+    ),
+    Accepted(
+        "Swarm has given up during an outage, and the next credential waits for `rollout.timeout`.",
+        _awaits_the_next_credential,
+        {"no harm": 600},
+    ),
+    Accepted(
+        "The database goes away after a service has come up on the version, so no other one waits.",
+        lambda record: record.row.event in OUTAGES and record.row.begins.startswith("after"),
+        {"isolation": max(OUTAGES.values())},
     ),
     Accepted(
         "Deploys let no task come up, and the alias would give the untried value to others.",
